@@ -59,7 +59,8 @@ impl Jolteon {
                 .copied()
                 .filter(|it| self.tree.contains(*it))
                 .unwrap_or(executed);
-            // The answer shares the link with the clients. Another peer would send the same blocks.
+            // The answer shares the link with the clients. Another peer would send the same blocks, and delay
+            // them further. If this one is silent, the wait can cost a replica with a large pool its turn to lead.
             let rounds = qc.round().0.saturating_sub(executed.round.0) as usize;
             let bytes = self.mempool.bytes().min(rounds.saturating_mul(self.config.block_bytes));
             let wait = interval + 4 * transfer_time(bytes, &self.config);

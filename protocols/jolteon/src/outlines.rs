@@ -4,9 +4,10 @@
 //! it from its mempool, and treats the result as a proposal of that sender. If a request does not arrive soon, or the block is not the one
 //! named, it asks for the whole proposal. So an outline lets a leader do nothing that it could not do with a proposal.
 //!
-//! On a full link, requests arrive late, and whole proposals would fill it further. So a replica that has asked
-//! for a request which then came from its client waits longer, for up to half a round timeout. It also waits
-//! that much longer before it fetches a block. Both equal a slow network, so safety does not depend on them.
+//! On a full link, requests arrive late, and a whole proposal arrives later still. So a replica that has asked
+//! keeps the outline, and takes whichever comes first. If a missing request does come from its client, the replica
+//! will wait longer before it asks for a proposal or fetches a block, for up to half a round timeout. A wait
+//! equals a slow network, so safety does not depend on it.
 //!
 //! From a wait of one status interval on, the replicas get requests in very different orders. One with few
 //! requests then vouches at once and proposes only confirmed ones, like a wary replica: see `mempool`. A faulty
@@ -24,6 +25,7 @@ use crate::Jolteon;
 use crate::block::Block;
 use crate::certificate::{BlockId, Qc, Tc};
 use crate::config::Config;
+use crate::intake::KEPT_TIMEOUTS;
 use crate::message::{ITEMS_MAX, Message};
 
 /// A replica waits for missing requests for at least this part of a status interval.
@@ -94,47 +96,56 @@ pub(crate) struct Unfilled {
     outline: Arc<Outline>,
     found: Vec<ClientRequest>,
     since: Time,
-    pub(crate) until: Time,
+    /// When the whole proposal is asked for; `None` once it was.
+    pub(crate) asks_at: Option<Time>,
 }
 
 impl Jolteon {
     pub(crate) fn on_outline(&mut self, now: Time, from: NodeId, outline: Arc<Outline>) {
-        let waiting = self.outlines.iter().filter(|unfilled| unfilled.from == from).count();
-        // A leader repeats its outline until its round ends.
+        // A leader repeats its outline until its round ends, so a lost proposal is asked for again. An outline
+        // that is only kept never takes the place of a new one.
+        let is_full = self.outlines_of(from) >= self.config.outlines_max;
+        self.outlines.retain(|it| {
+            it.from != from || it.asks_at.is_some() || !is_full && it.outline.block != outline.block
+        });
         let is_known = self.voting.has_proposal(outline.block.round)
             || self.outlines.iter().any(|it| it.from == from && it.outline.block == outline.block);
-        if !is_known && waiting < self.config.outlines_max && outline.block.round > self.tree.root().round {
+        let has_room = self.outlines_of(from) < self.config.outlines_max;
+        if !is_known && has_room && outline.block.round > self.tree.root().round {
             let found = Vec::with_capacity(outline.requests.len());
             let patience = self.intake.lateness.patience.max(self.config.status_interval / PATIENCE_DIVISOR);
             let bytes = outline.requests.len() * self.mempool.bytes() / self.mempool.len().max(1);
             // A whole proposal would not come sooner.
             let patience = patience.max(transfer_time(bytes, &self.config));
-            self.outlines.push(Unfilled { from, outline, found, since: now, until: now + patience });
+            self.outlines.push(Unfilled { from, outline, found, since: now, asks_at: Some(now + patience) });
         }
+    }
+
+    fn outlines_of(&self, leader: NodeId) -> usize {
+        self.outlines.iter().filter(|unfilled| unfilled.from == leader).count()
     }
 
     pub(crate) fn fill_outlines(&mut self, now: Time, effects: &mut Effects<Self>) {
         for mut unfilled in std::mem::take(&mut self.outlines) {
-            if self.voting.has_proposal(unfilled.outline.block.round) {
+            let round = unfilled.outline.block.round;
+            let is_old = unfilled.since + self.config.round_timeout * KEPT_TIMEOUTS <= now;
+            if self.voting.has_proposal(round) || round <= self.tree.root().round || is_old {
                 continue;
             }
             let missing = unfilled.outline.requests[unfilled.found.len()..].iter();
             unfilled.found.extend(missing.map_while(|digest| self.mempool.get(digest).cloned()));
-            let is_filled = unfilled.found.len() == unfilled.outline.requests.len();
-            if !is_filled && now < unfilled.until {
+            if let Some(missing) = unfilled.outline.requests.get(unfilled.found.len()) {
+                if unfilled.asks_at.take_if(|at| *at <= now).is_some() {
+                    self.intake.lateness.missed.get_or_insert((*missing, unfilled.since));
+                    self.tell(unfilled.from, Message::WantProposal(round), effects);
+                }
                 self.outlines.push(unfilled);
                 continue;
             }
-            let Unfilled { from, outline, found, since, .. } = unfilled;
-            if let Some(missing) = outline.requests.get(found.len()) {
-                self.intake.lateness.missed.get_or_insert((*missing, since));
-            }
-            let block = is_filled
-                .then_some(found)
-                .and_then(Requests::fitting)
-                .map(|body| Block::new(outline.block.round, Arc::clone(&outline.qc), body));
+            let Unfilled { from, outline, found, .. } = unfilled;
+            let block = Requests::fitting(found).map(|body| Block::new(round, Arc::clone(&outline.qc), body));
             let Some(block) = block.filter(|block| block.id == outline.block) else {
-                self.tell(from, Message::WantProposal(outline.block.round), effects);
+                self.tell(from, Message::WantProposal(round), effects);
                 continue;
             };
             if self.on_proposal(from, block, outline.tc.clone()).is_err() {

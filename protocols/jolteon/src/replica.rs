@@ -130,7 +130,7 @@ impl Protocol for Jolteon {
     }
 
     fn deadline(&self) -> Option<Time> {
-        let outline = self.outlines.iter().map(|unfilled| unfilled.until).min();
+        let outline = self.outlines.iter().filter_map(|unfilled| unfilled.asks_at).min();
         [Some(self.status_at), outline, self.view_deadline(), self.fetching.due].into_iter().flatten().min()
     }
 

@@ -273,6 +273,21 @@ fn a_request_that_only_a_rotating_leader_has_costs_no_round() {
 }
 
 #[test]
+fn a_late_request_fills_its_outline_while_the_whole_proposal_is_under_way() {
+    let mut world = World::new(4, Config::default());
+    world.cluster.network =
+        Box::new(|_, _, message| (!matches!(message, Message::WantProposal(_))).then_some(message));
+    let request = world.request(0, &[]);
+    world.cluster.members[0].give(request.clone());
+    world.cluster.settle();
+    world.cluster.pass(TIMEOUT / 50);
+    assert_eq!(world.applied(), [0; 4]);
+    world.cluster.members[1..].iter_mut().for_each(|member| member.give(request.clone()));
+    world.cluster.settle();
+    assert_eq!(world.applied(), [1; 4]);
+}
+
+#[test]
 fn macs_that_are_valid_only_at_the_leaders_cost_one_round() {
     let mut world = World::new(4, Config::default());
     for _ in 0..6 {
