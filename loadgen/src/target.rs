@@ -38,6 +38,12 @@ pub trait Target {
         false
     }
 
+    /// Whether a session may be valid only at the replica that opened it, until that restarts.
+    #[doc(hidden)]
+    fn binds_sessions(&self) -> bool {
+        false
+    }
+
     /// Most operations that may be outstanding while every key is written or read once.
     #[doc(hidden)]
     fn sweep_outstanding_max(&self) -> u32 {

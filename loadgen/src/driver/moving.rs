@@ -89,6 +89,10 @@ impl Driver {
                 // The replica asked before may have opened this session for itself. Two replicas would then
                 // accept the same writes.
                 Opening::Asked { .. } => session.renew(number, &mut self.rng),
+                // Its next write would find it expired, and so have no known outcome.
+                Opening::Open if self.has_bound_sessions && !session.writes.has_sent() => {
+                    session.renew(number, &mut self.rng);
+                }
                 Opening::Wanted | Opening::Open => {}
             }
             if !is_kept {

@@ -68,6 +68,7 @@ impl<T: Target> Shell<T> {
         driver.audit(audit.clone(), spec.warmup + spec.measure + spec.cooldown);
         driver.track(spec.tracked_one_in);
         driver.expect_censorship(target.may_censor());
+        driver.expect_bound_sessions(target.binds_sessions());
         Ok(Self {
             driver,
             target,

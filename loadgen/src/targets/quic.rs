@@ -91,6 +91,10 @@ impl Target for Quic {
         Retry::SameNumber
     }
 
+    fn binds_sessions(&self) -> bool {
+        self.standby.as_ref().is_some_and(|standby| standby.homing.is_some())
+    }
+
     fn groups(&self) -> usize {
         self.groups.count()
     }
