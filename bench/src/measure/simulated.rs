@@ -34,8 +34,12 @@ struct Simulated {
 
 /// `cluster` has lines of a cluster file, and `cell` those of a plan's cell.
 fn simulate(cluster: &str, seed: u64, measure: &str, cell: &str) -> Simulated {
+    simulate_after("500ms", cluster, seed, measure, cell)
+}
+
+fn simulate_after(warmup: &str, cluster: &str, seed: u64, measure: &str, cell: &str) -> Simulated {
     let text =
-        format!("name = 'test'\nwarmup = '500ms'\nmeasure = '{measure}'\n[[cell]]\nname = 'it'\n{cell}");
+        format!("name = 'test'\nwarmup = '{warmup}'\nmeasure = '{measure}'\n[[cell]]\nname = 'it'\n{cell}");
     let mut plan = Draft::parse("the test's plan", &text).unwrap().finish().unwrap();
     plan.seed = seed;
     let model = Model::counted(Blueprint::parse("simulated", &format!("{MACHINE}\n{cluster}")).unwrap());

@@ -1,6 +1,6 @@
 //! What a fault, a deep queue or a late answer may cost.
 
-use super::{FAST, simulate};
+use super::{FAST, simulate, simulate_after};
 
 const MS: u64 = 1_000_000;
 const NARROW: &str = "bandwidth = '100 Mbit/s'\nsync = '200us'";
@@ -21,10 +21,14 @@ fn an_opening_that_is_answered_after_the_timeout_counts() {
 
 #[test]
 fn a_deep_queue_on_a_full_link_keeps_the_throughput_and_the_leader() {
-    for system in ["raft", "multi-paxos", "caspaxos", "epaxos", "abd", "pbft", "jolteon"] {
+    for system in ["raft", "multi-paxos", "caspaxos", "epaxos", "abd", "pbft", "jolteon", "dynamo", "gossip"]
+    {
+        // Concurrent writes of a key would stay as siblings, which is more work.
+        let keys = if system == "dynamo" { "key_distribution = 'fresh'" } else { "keys = 20" };
         let [short, deep] = [8, 256].map(|outstanding| {
-            let load = format!("keys = 20\nvalue_bytes = 65536\nload = 'closed:{outstanding}'");
-            simulate(NARROW, 1, "6s", &format!("system = '{system}'\n{load}"))
+            let load = format!("{keys}\nvalue_bytes = 65536\nload = 'closed:{outstanding}'");
+            // The first 256 values alone need a link for 1.3 s, and Raft sends each twice.
+            simulate_after("3s", NARROW, 1, "5s", &format!("system = '{system}'\n{load}"))
         });
         let [short_per_s, deep_per_s] = [&short, &deep].map(|run| run.row.throughput_per_s.unwrap());
         assert!(deep_per_s >= 0.8 * short_per_s, "{system}: {deep_per_s} against {short_per_s}");
@@ -81,6 +85,14 @@ fn clients_find_a_restarted_cluster_soon_however_long_it_was_down() {
             assert!(fault.unavailable_ns.is_some_and(|ns| ns <= (down_ms + 700) * MS), "{cell}: {fault:?}");
         }
     }
+}
+
+#[test]
+fn a_restart_costs_no_write_of_a_session_that_was_idle() {
+    let cell = "system = 'abd'\nkeys = 10\nload = 'open:4/constant'\nfaults = 'kill-all@600ms/100ms'";
+    let row = simulate(FAST, 1, "8s", cell).row;
+    // Each of the three replicas shows its restart to one of the 16 connections.
+    assert!(row.unknown <= 3, "{}", row.unknown);
 }
 
 #[test]
