@@ -78,6 +78,10 @@ impl Driver {
             }
             _ => return,
         }
+        // A replica opens its own sessions without a quorum. Only an answer to the reads shows that it serves.
+        if self.has_bound_sessions && session.reads.has_sent() {
+            return self.mark(number);
+        }
         self.progress(number, now_ns);
         if let Opening::Asked { at_ns } = opening {
             let progress = &mut self.by_group[self.groups.of_number(number)].progress;

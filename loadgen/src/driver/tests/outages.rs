@@ -133,6 +133,25 @@ fn a_connection_returns_home_only_when_its_commands_are_answered() {
 }
 
 #[test]
+fn only_a_bound_session_without_unanswered_writes_is_renewed_on_a_new_connection() {
+    for (is_bound, read_fraction, expected) in [(true, "1", true), (true, "0", false), (false, "1", false)] {
+        let mut world = World::open(driver("closed:4", read_fraction, config(1, 1, 64)));
+        world.driver.expect_bound_sessions(is_bound);
+        world.sent();
+        let id = world.driver.sessions[0].writes.id();
+        world.driver.link_down(0, world.now_ns);
+        world.driver.link_up(0);
+        let is_renewed = world.driver.sessions[0].writes.id() != id;
+        assert_eq!(is_renewed, expected);
+        if is_renewed {
+            world.act(|_| true);
+            world.deliver();
+            assert!(world.driver.links[0].is_probing, "an opening does not show that the replica serves");
+        }
+    }
+}
+
+#[test]
 fn complaints_about_one_lane_do_not_hide_a_censored_command_of_another() {
     let config = DriverConfig { pack: 1, ..config(1, 2, 4096) };
     let mut driver = driver("closed:9", "0", config);

@@ -2,7 +2,8 @@
 //!
 //! A restarted replica resets a connection only when it gets a datagram of it. QUIC's probes and the client's
 //! retries both back off, so the next datagram could take as long again as the outage. So after a timeout, each
-//! replica is pinged at a fixed interval, on one connection, until it is heard.
+//! replica is pinged at a fixed interval, on one connection, until it is heard. A connection whose congestion
+//! window is full sends no ping, and is left to QUIC's probes.
 
 use std::collections::BTreeMap;
 
