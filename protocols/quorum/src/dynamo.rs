@@ -279,7 +279,7 @@ impl Protocol for Dynamo {
         let handoff = self.hints.iter().filter_map(|hints| hints.check_at).min();
         let tombstone = self.tombstones.front().map(|(at, ..)| *at);
         let compare = (!self.pairs.is_empty()).then_some(self.compare_at);
-        [alarm, uncompared, handoff, tombstone, compare, self.pacing.closed_until].into_iter().flatten().min()
+        [alarm, uncompared, handoff, tombstone, compare, self.pacing.check_at].into_iter().flatten().min()
     }
 
     fn counters(&self, _: Time) -> Vec<(&'static str, u64)> {

@@ -15,6 +15,9 @@ use qlab_kernel::Time;
 use qlab_kernel::path::Path;
 use qlab_parts::internal::StreamWindow;
 
+/// How often full windows are looked at. An acknowledgement of the transport does not wake the core.
+const CHECKS_PER_INTERVAL: u32 = 50;
+
 #[derive(Clone, Debug)]
 pub(super) struct Pacing {
     /// When a peer last acknowledged a state.
@@ -22,8 +25,8 @@ pub(super) struct Pacing {
     peers: Vec<Peer>,
     /// The bytes that clients may send now.
     pub(super) room: usize,
-    /// Until when clients wait, unless further states are acknowledged; `None` if they do not wait.
-    pub(super) closed_until: Option<Time>,
+    /// When the windows are looked at again; `None` if clients do not wait.
+    pub(super) check_at: Option<Time>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,7 +38,7 @@ struct Peer {
 
 impl Pacing {
     pub(super) fn new(peers: usize) -> Self {
-        Self { stored_at: Time(0), peers: vec![Peer::default(); peers], room: usize::MAX, closed_until: None }
+        Self { stored_at: Time(0), peers: vec![Peer::default(); peers], room: usize::MAX, check_at: None }
     }
 
     /// Called after each burst, with the path to each peer.
@@ -51,9 +54,8 @@ impl Pacing {
                 silent_since = silent_since.max(path.under_way_since.unwrap_or_default());
             }
         }
-        let until = silent_since + interval;
-        self.room = widest.filter(|_| now < until).unwrap_or(usize::MAX);
-        self.closed_until = (self.room == 0).then_some(until);
+        self.room = widest.filter(|_| now < silent_since + interval).unwrap_or(usize::MAX);
+        self.check_at = (self.room == 0).then_some(now + interval / CHECKS_PER_INTERVAL);
     }
 }
 
@@ -93,12 +95,12 @@ mod tests {
         pacing.stored_at = at(1000);
         let mut state = |ms, path| {
             pacing.update(at(ms), INTERVAL, [path].into_iter());
-            (pacing.room, pacing.closed_until)
+            (pacing.room, pacing.check_at)
         };
-        assert_eq!(state(1100, path(0, MB)), (0, Some(at(1250))));
+        assert_eq!(state(1100, path(0, MB)), (0, Some(at(1105))));
         assert_eq!(state(1100, Path { is_connected: false, ..path(0, MB) }), (usize::MAX, None));
         assert_eq!(state(1250, path(0, MB)), (usize::MAX, None));
         let after_a_pause = Path { under_way_since: Some(at(5000)), ..path(0, MB) };
-        assert_eq!(state(5010, after_a_pause), (0, Some(at(5250))));
+        assert_eq!(state(5010, after_a_pause), (0, Some(at(5015))));
     }
 }

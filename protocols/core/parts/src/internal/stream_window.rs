@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use qlab_kernel::Time;
 
-/// The window of a peer that has been idle: two of the largest values.
+/// The window of a peer that has acknowledged nothing lately: two of the largest values.
 const BYTES_MIN: usize = 256 << 10;
 
 /// The bytes that one peer has acknowledged lately.
@@ -24,8 +24,8 @@ impl StreamWindow {
     /// The peer has acknowledged so many further bytes, or none.
     pub fn acknowledge(&mut self, now: Time, bytes: usize, period: Duration) {
         if now >= self.period_ends_at {
-            *self =
-                Self { period_ends_at: now + period, in_this_period: 0, in_last_period: self.in_this_period };
+            let in_last_period = if now < self.period_ends_at + period { self.in_this_period } else { 0 };
+            *self = Self { period_ends_at: now + period, in_this_period: 0, in_last_period };
         }
         self.in_this_period += bytes;
     }
@@ -44,11 +44,12 @@ mod tests {
     #[test]
     fn the_window_grows_at_once_and_shrinks_after_a_whole_period() {
         let mut window = StreamWindow::default();
-        let sizes =
-            [(0, 0), (10, 500), (20, 500), (100, 0), (150, 300), (200, 0), (300, 0)].map(|(ns, bytes)| {
+        let sizes = [(0, 0), (10, 500), (20, 500), (100, 0), (150, 300), (200, 0), (300, 7), (900, 1)].map(
+            |(ns, bytes)| {
                 window.acknowledge(Time(ns), bytes, Duration::from_nanos(100));
                 window.bytes() - BYTES_MIN
-            });
-        assert_eq!(sizes, [0, 500, 1000, 1000, 1000, 300, 0]);
+            },
+        );
+        assert_eq!(sizes, [0, 500, 1000, 1000, 1000, 300, 7, 1]);
     }
 }
