@@ -121,6 +121,13 @@ impl Jolteon {
         }
     }
 
+    /// Whether an outline waits for requests from clients. A faulty replica can name any later round, so a kept
+    /// outline of such a round does not count.
+    pub(crate) fn awaits_requests(&self) -> bool {
+        let next = self.safety.round().next();
+        self.outlines.iter().any(|it| it.asks_at.is_some() || it.outline.block.round <= next)
+    }
+
     fn outlines_of(&self, leader: NodeId) -> usize {
         self.outlines.iter().filter(|unfilled| unfilled.from == leader).count()
     }

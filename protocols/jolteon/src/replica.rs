@@ -150,7 +150,7 @@ impl Protocol for Jolteon {
 
     fn backlog(&self) -> usize {
         // The pool takes all that it has room for, so that it has the requests of its peers.
-        if !self.may_hold_clients() || !self.outlines.is_empty() || self.intake.lateness.is_high {
+        if !self.may_hold_clients() || self.awaits_requests() || self.intake.lateness.is_high {
             return 0;
         }
         let proposed = self.requests_up_to(self.safety.voted);
