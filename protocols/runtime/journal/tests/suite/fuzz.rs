@@ -116,7 +116,8 @@ fn mark_of_a_new_journal() -> Vec<u8> {
 
 /// Arbitrary bytes, or some that begin like a frame.
 fn bytes() -> impl Strategy<Value = Vec<u8>> {
-    let frame = (prop::collection::vec(any::<u8>(), 100..2 * BLOCK_BYTES), 0_u16..3);
+    let frame =
+        (prop::collection::vec(any::<u8>(), 100..2 * BLOCK_BYTES), 0..=qlab_journal::FORMAT_VERSION + 1);
     prop_oneof![
         prop::collection::vec(any::<u8>(), 0..3 * BLOCK_BYTES),
         frame.prop_map(|(mut bytes, version)| {
