@@ -5,7 +5,7 @@
 //! estimated from recent requests and answers, so a small read of a large value counts as large.
 //!
 //! Distant replicas need a longer backlog to stay busy. It follows the highest rate that the replica has shown,
-//! so it grows as in slow start, and a slow replica never takes in more than a few round trips of work.
+//! so it grows as in slow start. It never shrinks, and executing a log after a restart counts too.
 //!
 //! Heartbeats and votes wait for the end of a burst. So a replica whose bursts take long reads fewer requests,
 //! which also makes its entries smaller. Packed requests count by their commands. On a core that is neither slow
