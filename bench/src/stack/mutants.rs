@@ -11,7 +11,8 @@ const MUTANTS: &[(&str, &str, u64, Law)] = &[
     ("transport: heartbeats wait behind the queue of a full link", "raft", 79, Law::BoundedRetries),
     ("transport: a partition slows the other links", "raft", 132, Law::HarmlessMinority),
     ("client: a move is for good", "gossip", 95, Law::Recovery),
-    ("pbft: a new view prepares its whole plan", "pbft", 226, Law::Recovery),
+    ("client: an idle session is kept", "epaxos", 10_226, Law::Recovery),
+    ("host: a distant replica admits all work at once", "paxos", 2007, Law::BoundedRetries),
 ];
 const SEEDS_MAX: u64 = 200;
 

@@ -13,7 +13,7 @@
 
 use std::ops::Range;
 
-use qlab_kernel::NodeId;
+use qlab_kernel::{NodeId, mutant};
 
 use super::session::{LaneKind, Opening, backoff_ns};
 use super::{Action, Driver, Retry};
@@ -91,7 +91,7 @@ impl Driver {
                 Opening::Asked { .. } => session.renew(number, &mut self.rng),
                 // Its next write would find it expired, and so have no known outcome.
                 Opening::Open if self.has_bound_sessions && !session.writes.has_sent() => {
-                    session.renew(number, &mut self.rng);
+                    mutant!(session.renew(number, &mut self.rng), "client: an idle session is kept", ());
                 }
                 Opening::Wanted | Opening::Open => {}
             }

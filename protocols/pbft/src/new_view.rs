@@ -216,8 +216,7 @@ impl Pbft {
         let begun =
             self.views.begun.as_ref().filter(|(new_view, _)| self.active && new_view.view == self.view);
         let Some(new_view) = begun.map(|(new_view, _)| Arc::clone(new_view)) else { return };
-        let executed_by_all =
-            mutant!(self.executed_by_all(), "pbft: a new view prepares its whole plan", Index::ZERO);
+        let executed_by_all = self.executed_by_all();
         for proposal in new_view.proposals.iter().filter(|proposal| proposal.seq > executed_by_all) {
             if self.is_in_window(proposal.seq) && self.accepted_at(proposal.seq).is_none() {
                 self.accept_proposal(now, proposal, effects);

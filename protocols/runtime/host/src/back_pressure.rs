@@ -13,8 +13,8 @@
 
 use std::time::Duration;
 
-use qlab_kernel::Time;
 use qlab_kernel::limits::BURST_INPUTS_MAX;
+use qlab_kernel::{Time, mutant};
 use qlab_transport::Room;
 
 /// Commands that may wait at a replica whose peers are near. With 2,048, so many commands of CASPaxos compete
@@ -142,14 +142,19 @@ impl BackPressure {
 
     /// What the next burst may take from clients. `core_bytes` is what the core takes without a refusal.
     pub(crate) fn room(&self, backlog: usize, core_bytes: usize) -> Room {
-        let distant_commands = self.peak.most.min(self.distant_commands_max);
+        let shown = mutant!(self.peak.most, "host: a distant replica admits all work at once", usize::MAX);
+        let distant_commands = shown.min(self.distant_commands_max);
         if backlog >= COMMANDS_MAX.min(self.requests_max) + distant_commands {
             return Room::NONE;
         }
         let command_bytes = (self.requested.bytes() + self.answered.bytes()).clamp(1, self.bytes_max);
         let mut bytes = self.bytes_max.saturating_sub(backlog * command_bytes).min(core_bytes);
         let frames = bytes.div_ceil(command_bytes).min(self.requests_max);
-        if self.requests_max < BURST_INPUTS_MAX {
+        if mutant!(
+            self.requests_max < BURST_INPUTS_MAX,
+            "host: a distant replica admits all work at once",
+            false
+        ) {
             // Only its size shows how many commands an unread request has. Half of this is for chance.
             bytes = bytes.min(2 * self.requests_max * self.requested.bytes().max(1));
         }
