@@ -9,7 +9,7 @@
 //!
 //! Heartbeats and votes wait for the end of a burst. So a replica whose bursts take long reads fewer requests,
 //! which also makes its entries smaller. Packed requests count by their commands. On a core that is neither slow
-//! nor crowded, that limit does not apply.
+//! nor crowded, a burst may have 8,192.
 
 use std::time::Duration;
 
@@ -38,6 +38,8 @@ const RECENT_COMMANDS: usize = 4096;
 const BURST_TIME_MAX: Duration = Duration::from_millis(50);
 /// Requests that a burst may always take. With fewer, its fixed costs would dominate.
 const BURST_REQUESTS_MIN: usize = 64;
+/// Commands that a burst of packed requests may take on a fast core.
+const BURST_COMMANDS_MAX: usize = 8 * BURST_INPUTS_MAX;
 /// The limit of requests does not grow for so many times the length of a burst. The work that they cause comes
 /// in later bursts.
 const CALM_BURSTS: u32 = 4;
@@ -148,16 +150,14 @@ impl BackPressure {
             return Room::NONE;
         }
         let command_bytes = (self.requested.bytes() + self.answered.bytes()).clamp(1, self.bytes_max);
-        let mut bytes = self.bytes_max.saturating_sub(backlog * command_bytes).min(core_bytes);
+        let bytes = self.bytes_max.saturating_sub(backlog * command_bytes).min(core_bytes);
         let frames = bytes.div_ceil(command_bytes).min(self.requests_max);
-        if mutant!(
-            self.requests_max < BURST_INPUTS_MAX,
-            "host: a distant replica admits all work at once",
-            false
-        ) {
-            // Only its size shows how many commands an unread request has. Half of this is for chance.
-            bytes = bytes.min(2 * self.requests_max * self.requested.bytes().max(1));
-        }
+        // Only its size shows how many commands an unread request has. Twice the limit allows for uneven sizes.
+        let commands =
+            if self.requests_max < BURST_INPUTS_MAX { 2 * self.requests_max } else { BURST_COMMANDS_MAX };
+        let packed_bytes = commands * self.requested.bytes().max(1);
+        let bytes =
+            mutant!(bytes.min(packed_bytes), "host: a distant replica admits all work at once", bytes);
         Room { frames, bytes }
     }
 }
@@ -204,7 +204,7 @@ mod tests {
         pressure.requested(64, 6400);
         assert_eq!(pressure.room(0, usize::MAX).bytes, 4 * 6400);
         pressure.requests_max = BURST_INPUTS_MAX;
-        assert_eq!(pressure.room(0, usize::MAX).bytes, BYTES_MAX);
+        assert_eq!(pressure.room(0, usize::MAX).bytes, 128 * 6400);
     }
 
     #[test]
