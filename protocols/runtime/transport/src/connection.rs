@@ -229,6 +229,12 @@ impl Connection {
         self.plane
     }
 
+    /// Whether its datagrams may be put off. A handshake has a deadline, and after the end of a connection there
+    /// may be no further turn.
+    pub(crate) const fn may_wait(&self) -> bool {
+        !self.is_closed && self.handshake_until.is_none()
+    }
+
     /// The other side has opened streams.
     pub(crate) fn accept_streams(&mut self, direction: Dir) {
         while let Some(stream) = self.quic.streams().accept(direction) {

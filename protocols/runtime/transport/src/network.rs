@@ -31,7 +31,8 @@ use crate::counters::{Counts, Refused};
 use crate::device::Device;
 use crate::link::LinkControl;
 use crate::tuning::{
-    ACCEPTS_PER_TURN, LINK_RETRY, RECEIVES_PER_TURN, Tuning, connections_per_turn, transport,
+    ACCEPTS_PER_TURN, BOUNDED_TURNS_MAX, LINK_RETRY, RECEIVES_PER_TURN, Tuning, connections_per_turn,
+    transport,
 };
 use crate::udp::{Received, Udp};
 use crate::waiting::Waiting;
@@ -90,6 +91,8 @@ pub(crate) struct Network {
     received: VecDeque<Received>,
     /// Whether the last turn has taken everything that had arrived.
     is_drained: bool,
+    /// Turns in a row that have left datagrams behind.
+    turns_behind: u32,
     /// When the last turn began.
     received_at: Instant,
     packet: Vec<u8>,
@@ -131,6 +134,7 @@ impl Network {
             restarted: Vec::new(),
             received: VecDeque::new(),
             is_drained: true,
+            turns_behind: 0,
             received_at: clock(),
             packet: Vec::new(),
             counts: Counts::default(),
@@ -171,9 +175,14 @@ impl Network {
         }
     }
 
-    /// Takes what has arrived for up to [`connections_per_turn`] connections, and lets timers expire.
+    /// Takes what has arrived, usually for up to [`connections_per_turn`] connections, and lets timers expire.
     pub(crate) fn receive(&mut self) {
-        let (now, end) = (clock(), self.active.len() + connections_per_turn(self.quic.open_connections()));
+        let now = clock();
+        let end = if self.turns_behind < BOUNDED_TURNS_MAX {
+            self.active.len() + connections_per_turn(self.quic.open_connections())
+        } else {
+            usize::MAX
+        };
         self.received_at = now;
         self.take_received(end, now);
         for _ in 0..RECEIVES_PER_TURN {
@@ -188,7 +197,9 @@ impl Network {
             let Some(incoming) = self.incoming.pop_front() else { break };
             self.accept(incoming, now);
         }
-        self.is_drained &= self.received.is_empty() && self.incoming.is_empty();
+        self.is_drained &= self.received.is_empty();
+        self.turns_behind = if self.is_drained { 0 } else { self.turns_behind.saturating_add(1) };
+        self.is_drained &= self.incoming.is_empty();
         self.expire(now);
         for at in 0..self.active.len() {
             self.process(self.active[at]);
@@ -270,17 +281,8 @@ impl Network {
     /// Sends everything that is queued, as far as the windows allow.
     pub(crate) fn flush(&mut self) {
         let now = clock();
-        let mut active = std::mem::take(&mut self.active);
         let is_link_full = !self.waiting.is_empty();
-        for (count, link) in (1..).zip(active.drain(..)) {
-            self.transmit(link, now);
-            if count % connections_per_turn(self.quic.open_connections()) == 0 {
-                self.udp.flush(now, &mut self.counts);
-            }
-        }
-        // Connections that have more to send stay active.
-        active.append(&mut self.active);
-        self.active = active;
+        self.transmit_active(now);
         if is_link_full {
             self.transmit_waiting(now);
         }

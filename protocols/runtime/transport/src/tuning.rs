@@ -144,6 +144,13 @@ pub(crate) fn connections_per_turn(connections: usize) -> usize {
     (connections / 2).clamp(32, 128)
 }
 
+/// Turns in a row that may leave datagrams behind because of [`connections_per_turn`]. Later ones take all that
+/// wait. Otherwise an open loop on many connections would get one request of each into a burst, however long
+/// its queue is, and the votes of peers would wait in that queue.
+pub(crate) const BOUNDED_TURNS_MAX: u32 = 3;
+/// Time that a replica sends to its clients in one turn. Its next heartbeat waits for that.
+pub(crate) const SENDING_TIME_MAX: Duration = Duration::from_millis(20);
+
 /// What a measurement chooses for all connections of a socket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tuning {

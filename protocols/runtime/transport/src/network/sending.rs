@@ -3,12 +3,16 @@
 //! QUIC's pacer saves up for at most 2 ms, because it expects a timer to be that exact. A turn of a busy replica
 //! takes longer, and would get only one such burst. So a connection that the pacer has stopped sends what it
 //! would have sent during the turn, each part with its own time.
+//!
+//! On a slow or crowded core, the answers to many clients can take longer than an election timeout. So a replica
+//! sends to its clients for a limited time, and to the rest of them first in its next turn.
 
 use std::time::{Duration, Instant};
 
-use super::{LinkId, Network, activate, find, schedule};
+use super::{LinkId, Network, activate, clock, find, schedule};
 use crate::quic;
-use crate::tuning::TRANSMITS_PER_TURN;
+use crate::tls::Plane;
+use crate::tuning::{SENDING_TIME_MAX, TRANSMITS_PER_TURN, connections_per_turn};
 
 /// The time in which the pacer refills, at its rate of 1.25 windows in a round trip.
 const PACING_STEP: Duration = Duration::from_micros(1600);
@@ -23,24 +27,52 @@ enum Sent {
 }
 
 impl Network {
+    /// Gives each active connection its turn. Those that have more to send stay active.
+    pub(super) fn transmit_active(&mut self, now: Instant) {
+        let mut active = std::mem::take(&mut self.active);
+        let (mut count, mut clients_until) = (0, None);
+        active.retain(|link| {
+            let until =
+                self.serves_client(*link).then(|| *clients_until.get_or_insert_with(|| clock() + SENDING_TIME_MAX));
+            if is_over(until) {
+                return true;
+            }
+            self.transmit(*link, now, until);
+            count += 1;
+            if count % connections_per_turn(self.quic.open_connections()) == 0 {
+                self.udp.flush(now, &mut self.counts);
+            }
+            false
+        });
+        active.append(&mut self.active);
+        self.active = active;
+    }
+
+    fn serves_client(&mut self, link: LinkId) -> bool {
+        self.accepts.is_some()
+            && find(&mut self.connections, link).is_some_and(|it| it.may_wait() && it.plane() == Plane::Client)
+    }
+
     /// Sends what an active connection has, for one turn.
-    pub(super) fn transmit(&mut self, link: LinkId, now: Instant) {
+    fn transmit(&mut self, link: LinkId, now: Instant, until: Option<Instant>) {
         let Some(connection) = find(&mut self.connections, link) else { return };
         connection.is_active = false;
         connection.write(self.received_at);
-        // A handshake has a deadline, and after the end of a connection there may be no further turn.
-        let may_wait = !connection.is_closed && connection.handshake_until.is_none();
+        let may_wait = connection.may_wait();
         // QUIC was last told the time at the start of this turn.
         let paced_at = connection.paced_at.take().filter(|_| may_wait);
         let mut at = paced_at.map_or(now, |paced_at| paced_at.max(self.received_at).min(now));
-        let (mut calls, mut is_stopped) = (0, false);
-        while calls < TRANSMITS_PER_TURN {
+        let (mut calls, mut is_stopped, mut has_more) = (0, false, false);
+        while !has_more {
             if may_wait && (!self.waiting.is_empty() || !self.udp.has_room()) {
                 self.wait_for_link(link);
                 break;
             }
             match self.transmit_once(link, calls > 0, at, now) {
-                Sent::Some => calls += 1,
+                Sent::Some => {
+                    calls += 1;
+                    has_more = calls == TRANSMITS_PER_TURN || is_over(until);
+                }
                 Sent::Nothing if at < now => at = now.min(at + PACING_STEP),
                 sent => {
                     is_stopped = sent == Sent::Nothing;
@@ -49,7 +81,7 @@ impl Network {
             }
         }
         let Some(connection) = find(&mut self.connections, link) else { return };
-        if calls == TRANSMITS_PER_TURN {
+        if has_more {
             activate(&mut self.active, link, connection);
         }
         // A timer that is so near is mostly the pacer's. If not, one sample of the round trip gains a turn.
@@ -61,7 +93,9 @@ impl Network {
 
     /// Gives the waiting connections one system call each in turn, while the link has room.
     pub(super) fn transmit_waiting(&mut self, now: Instant) {
+        let until = Some(clock() + SENDING_TIME_MAX);
         while self.udp.has_room()
+            && !is_over(until)
             && let Some(link) = self.waiting.pop()
         {
             let sent = self.transmit_once(link, true, now, now);
@@ -97,4 +131,8 @@ impl Network {
             self.waiting.push(connection.plane(), link);
         }
     }
+}
+
+fn is_over(until: Option<Instant>) -> bool {
+    until.is_some_and(|until| clock() >= until)
 }
