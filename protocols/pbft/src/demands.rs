@@ -21,6 +21,8 @@ pub(crate) struct Demand {
     /// The peers that have vouched for the copy or repaired it.
     pub(crate) vouchers: NodeSet,
     pub(crate) at: Time,
+    /// When a backup has last relayed its own demand.
+    pub(crate) relayed_at: Time,
 }
 
 #[derive(Debug)]
@@ -138,6 +140,13 @@ impl Demands {
     /// All demands, oldest first.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Demand> {
         self.entries.values().map(|entry| &entry.demand)
+    }
+
+    /// Notes that a demand is relayed again.
+    pub(crate) fn note_relayed(&mut self, request: &Digest, now: Time) {
+        if let Some(entry) = self.by_request.get(request).and_then(|number| self.entries.get_mut(number)) {
+            entry.demand.relayed_at = now;
+        }
     }
 
     pub(crate) fn len(&self) -> usize {
