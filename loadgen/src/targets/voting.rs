@@ -4,9 +4,12 @@
 //! them, a read goes to all of them, without a proof. Any other request goes to the primary that the replicas named last,
 //! followed by a proof of the client's identity. If no answer comes, the driver sends a probe, to all replicas; then the
 //! backups watch the primary (Castro and Liskov, OSDI '99, §4.1). New commands still go to the primary alone: backups would
-//! relay them, which multiplies the work of a cluster that is only slow. An opening and the first request of a
-//! session go to all replicas, so that each knows which generator awaits its answers. The laboratory's backups
-//! get an introduction in place of that request. Sessions of reads have no opening.
+//! relay them, which multiplies the work of a cluster that is only slow. The first request of a session goes to
+//! all replicas, so that each knows which generator awaits its answers. The laboratory's backups get an
+//! introduction in its place.
+//!
+//! One such complaint is enough to replace a primary, and each costs messages between all replicas. So many bundles take
+//! turns: the others send their probes to the primary alone.
 //! Answers of all bundles are counted together, because a replica may answer over any of them.
 //!
 //! Replicas that lead in turn name no primary. Every request then goes to all of them, and a change of the leader sends nothing again.
@@ -38,6 +41,8 @@ use crate::target::{Event, Target};
 /// Requests of a session that go to all replicas after a redirect. Backups keep only a few dozen, and each costs
 /// them many messages.
 const COMPLAINTS_MAX: u32 = 16;
+/// If all bundles of a group time out, so many of them complain.
+const COMPLAINING_BUNDLES: usize = 16;
 /// The time in which replicas that have a primary name it, after a complaint.
 const NAMING_TIME: Duration = Duration::from_millis(500);
 
@@ -81,10 +86,14 @@ struct Group<P> {
     withholding: NodeSet,
     /// Index of the primary that was named last.
     primary: Option<usize>,
+    /// The bundle over which it has last sent a frame; `None` after any connection to it has ended.
+    primary_link: Option<usize>,
     /// When the replicas were asked to name it again; `None` once they have.
     unnamed_since: Option<Time>,
     /// Whether they answer and still name none, as wary replicas of Jolteon do.
     asks_all: bool,
+    /// When a bundle last complained.
+    complained_at: Option<Time>,
 }
 
 #[derive(Clone, Debug)]
@@ -93,8 +102,9 @@ struct Bundle {
     connected: Vec<bool>,
     /// Whether the driver may use it. It comes up when all but f replicas are connected, and goes down when fewer than f + 1 are.
     up: bool,
-    /// Whether a command went to the backups because the primary was not connected.
+    /// Whether a command went another way because the primary was not connected.
     has_bypassed: bool,
+    timeouts: usize,
     sessions: BTreeMap<SessionId, Session>,
 }
 
@@ -151,8 +161,10 @@ impl<P: Prove> Voting<P> {
             responders: None,
             withholding: NodeSet::EMPTY,
             primary: None,
+            primary_link: None,
             unnamed_since: None,
             asks_all: false,
+            complained_at: None,
         };
         Ok(Self {
             links: Links::start(wires, groups, size, links * size, Redial::Same, reach)?,
@@ -162,6 +174,7 @@ impl<P: Prove> Voting<P> {
                     connected: vec![false; size],
                     up: false,
                     has_bypassed: false,
+                    timeouts: 0,
                     sessions: BTreeMap::new()
                 };
                 links
@@ -233,26 +246,28 @@ impl<P: Prove> Voting<P> {
         }
     }
 
-    /// Index of the only replica that gets the request; `None` if it goes to all replicas.
+    /// The only connection that gets the request; `None` if it goes to all replicas. After a restart, a primary
+    /// may need long for the handshakes of all bundles. Meanwhile they share those that it has made.
     fn receiver(&mut self, link: usize, request: &Request) -> Option<usize> {
         let (Request::Write(batch) | Request::Read(batch)) = request;
-        let (mut is_for_all, mut new_sessions) = (batch.opens_session(), Vec::new());
+        let (mut is_for_all, mut new_sessions) = (false, Vec::new());
         for burst in batch.bursts() {
             let fresh = Sequence(burst.first.0 + u64::from(burst.count));
             let session = self.bundles[link].sessions.entry(burst.session).or_default();
             if !std::mem::replace(&mut session.is_introduced, true) {
                 new_sessions.push(burst.session);
             }
-            is_for_all |= session.complaints > 0 && burst.first < session.fresh;
-            session.complaints =
-                if burst.first < session.fresh { session.complaints.saturating_sub(1) } else { 0 };
+            let is_repeated = burst.first < session.fresh || batch.opens_session();
+            is_for_all |= session.complaints > 0 && is_repeated;
+            session.complaints = if is_repeated { session.complaints.saturating_sub(1) } else { 0 };
             session.fresh = session.fresh.max(fresh);
         }
         let group = self.group(link);
-        let primary = group.primary.filter(|_| !group.asks_all)?;
+        let (primary, other_link) = (group.primary.filter(|_| !group.asks_all)?, group.primary_link);
         let bundle = &mut self.bundles[link];
         bundle.has_bypassed |= !bundle.connected[primary] && !batch.opens_session();
-        if is_for_all || !bundle.connected[primary] || !self.introduces && !new_sessions.is_empty() {
+        let carrier = if bundle.connected[primary] { link } else { other_link? };
+        if is_for_all || !self.introduces && !new_sessions.is_empty() {
             return None;
         }
         for session in new_sessions {
@@ -262,7 +277,20 @@ impl<P: Prove> Voting<P> {
                     .notify(link * self.replicas.len() + place, &Introduction(session).frame());
             }
         }
-        Some(primary)
+        Some(carrier * self.replicas.len() + primary)
+    }
+
+    /// Whether a bundle complains at this timeout. It does in its turn, and if none has done so lately.
+    fn takes_turn(&mut self, link: usize, now: Time) -> bool {
+        let turns = (self.bundles.len() / self.groups.count()).div_ceil(COMPLAINING_BUNDLES);
+        self.bundles[link].timeouts += 1;
+        let is_turn = (link / self.groups.count() + self.bundles[link].timeouts).is_multiple_of(turns);
+        let complained_at = &mut self.group(link).complained_at;
+        let complains = is_turn || complained_at.is_none_or(|at| at + NAMING_TIME <= now);
+        if complains {
+            *complained_at = Some(now);
+        }
+        complains
     }
 
     fn on_event(&mut self, now: Time, event: Event) {
@@ -304,6 +332,9 @@ impl<P: Prove> Voting<P> {
         };
         let group = &mut self.by_group[self.groups.of_number(link)];
         group.responders.iter_mut().filter(has_responder).for_each(|responders| responders.recall(now));
+        if group.primary == Some(place) {
+            group.primary_link = None;
+        }
         let bundle = &mut self.bundles[link];
         bundle.connected[place] = false;
         if bundle.up && bundle.connections() < group.votes.matching() {
@@ -316,8 +347,11 @@ impl<P: Prove> Voting<P> {
     }
 
     fn on_frame(&mut self, now: Time, link: usize, place: usize, frame: &[u8]) {
-        let Group { votes, responders, primary, unnamed_since, asks_all, .. } =
+        let Group { votes, responders, primary, primary_link, unnamed_since, asks_all, .. } =
             &mut self.by_group[self.groups.of_number(link)];
+        if *primary == Some(place) {
+            *primary_link = Some(link);
+        }
         if let Err(error) = votes.take(self.replicas[place], frame, &mut self.agreed) {
             tracing::debug!(place, %error, "a replica sent a frame that cannot be decoded");
         }
@@ -332,6 +366,7 @@ impl<P: Prove> Voting<P> {
         (*unnamed_since, *asks_all) = (None, false);
         // Until a primary is known, requests go to all replicas.
         if primary.replace(leader.0.into()).is_some_and(|before| before != usize::from(leader.0)) {
+            *primary_link = None;
             self.report_primary(self.groups.of_number(link), leader);
         }
     }
@@ -371,9 +406,9 @@ impl<P: Prove> Target for Voting<P> {
         }
         let proof = if is_unordered { Bytes::new() } else { prover.prove(&request) };
         let receiver = self.receiver(link, &request).filter(|_| !is_unordered);
-        let places = receiver.map_or(0..self.replicas.len(), |place| place..place + 1);
-        for place in places {
-            self.links.connections.send(link * self.replicas.len() + place, |sink| {
+        let bundle = link * self.replicas.len()..(link + 1) * self.replicas.len();
+        for connection in receiver.map_or(bundle, |only| only..only + 1) {
+            self.links.connections.send(connection, |sink| {
                 request.encode(sink);
                 sink.put(&proof);
             });
@@ -383,16 +418,16 @@ impl<P: Prove> Target for Voting<P> {
     /// Makes no new connection. Without a leader, the retries that follow go to all replicas. A given leader
     /// is the one that this target reported, so it is the primary already.
     fn redirect(&mut self, link: usize, leader: Option<NodeId>) {
-        self.update_responders(self.groups.of_number(link), |responders| {
-            responders.recall(Time(monotonic_ns()))
-        });
-        if leader.is_none() {
+        let now = Time(monotonic_ns());
+        self.update_responders(self.groups.of_number(link), |responders| responders.recall(now));
+        let complains = leader.is_none() && self.takes_turn(link, now);
+        if complains {
             self.links.connections.suspect_group(self.groups.of_number(link));
             // What a replica has named long ago must not outweigh what the others say now.
             self.group(link).votes.forget_leader();
-            self.group(link).unnamed_since.get_or_insert(Time(monotonic_ns()));
+            self.group(link).unnamed_since.get_or_insert(now);
         }
-        let complaints = if leader.is_none() { COMPLAINTS_MAX } else { 0 };
+        let complaints = if complains { COMPLAINTS_MAX } else { 0 };
         self.bundles[link].sessions.values_mut().for_each(|session| session.complaints = complaints);
         if self.bundles[link].up {
             self.output.push(Event::Up { link });
