@@ -60,6 +60,15 @@ impl Progress {
         self.answered_ns[0].max(self.answered_ns[1])
     }
 
+    /// Whether a command was answered after `lately_ns` that may be ahead of one sent at `sent_ns`. Reads and
+    /// writes share a stream, so a small read can wait behind large writes.
+    fn is_moving(&self, kind: LaneKind, sent_ns: u64, lately_ns: u64) -> bool {
+        LaneKind::BOTH.into_iter().any(|other| {
+            let is_ahead = other == kind || self.sent_ns[other as usize] <= sent_ns;
+            is_ahead && self.answered_ns[other as usize] > lately_ns
+        })
+    }
+
     /// How long the latest command that was answered has waited.
     pub(super) fn latest_wait_ns(&self) -> u64 {
         self.answered_ns().saturating_sub(self.sent_ns[0].max(self.sent_ns[1]))
@@ -119,7 +128,8 @@ impl Driver {
         let group = self.groups.of_number(link);
         let progress = &self.by_group[group].progress;
         let is_overtaken = progress.sent_ns[kind as usize] > since_ns;
-        let is_moving = now_ns < progress.answered_ns[kind as usize] + nanoseconds(self.config.timeout);
+        let is_moving =
+            progress.is_moving(kind, since_ns, now_ns.saturating_sub(nanoseconds(self.config.timeout)));
         // The group has served a connection that it had left waiting too, and has nothing more to answer.
         let is_passed_over = progress.released_ns > since_ns && progress.timeouts == 0 && !is_moving;
         if self.is_held(link) {

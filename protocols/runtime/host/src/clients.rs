@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use qlab_kernel::client::AnswerBuilder;
-use qlab_kernel::limits::{FRAME_BYTES_MAX, SESSIONS_CEILING};
+use qlab_kernel::limits::SESSIONS_CEILING;
 use qlab_kernel::{Batch, Index, NodeId, Refusal, Sequence, SessionId, Ticket};
 use qlab_machines::Answers;
 use qlab_parts::SharedTable;
@@ -27,6 +27,9 @@ use crate::taken::Taken;
 /// Bytes that may wait on a client's connection: requests at the client, and answers at the replica. A frame that finds the queue
 /// full is lost until the client retries.
 pub const CLIENT_QUEUE_BYTES: usize = 64 << 20;
+/// Answers share a frame up to this size. A client sees none of them before the frame's end, so on a slow link
+/// it would take a long frame for silence.
+const SHARED_FRAME_BYTES: usize = 128 << 10;
 /// Number of a client's connections whose queues the answers of one burst can fill.
 const FULL_CONNECTIONS: usize = 4;
 /// Maximum number of sessions whose connection is remembered: twice the most sessions that a service keeps. Beyond
@@ -236,7 +239,7 @@ impl Clients {
         let Connection { answers, framed_bytes, .. } = self.connections.get_mut(&client)?;
         if answers.is_empty() {
             self.unsent.push(client);
-        } else if answers.len() + bytes > FRAME_BYTES_MAX {
+        } else if answers.len() + bytes > SHARED_FRAME_BYTES {
             *framed_bytes += answers.len();
             self.frames.push((client, answers.finish()));
         }
@@ -304,6 +307,7 @@ impl Answers for Clients {
 
 #[cfg(test)]
 mod tests {
+    use qlab_kernel::limits::FRAME_BYTES_MAX;
     use qlab_kernel::{BatchBuilder, Command};
     use qlab_machines::answers::NoClients;
     use qlab_machines::{Kv, Service};
