@@ -23,8 +23,10 @@ use super::message::{BUCKET_KEYS_MAX, Step};
 
 const BUCKET_KEYS_KNOB: Knob = Knob { usual: BUCKET_KEYS_MAX, tiny: 1 };
 
-/// Maximum number of differing branches that are followed from one node. Later comparisons find the others.
-const BRANCHES_MAX: Knob = Knob { usual: 4, tiny: 1 };
+/// Maximum number of differing branches that are followed from a node of each level. Later comparisons find the
+/// others. Under load, writes in flight make most branches near the root differ, and few near the buckets.
+const BRANCHES_MAX: [Knob; LEVELS as usize] =
+    [Knob { usual: CHILDREN, tiny: 1 }, Knob { usual: 4, tiny: 1 }, Knob { usual: 1, tiny: 1 }];
 
 impl Dynamo {
     /// Begins the comparison whose turn it is, of one range with one other home.
@@ -106,7 +108,7 @@ impl Dynamo {
     ) {
         let mine = self.store.tree(range).and_then(|tree| tree.children(level, index));
         let Some(mine) = mine else { return };
-        for at in differing(self.seat.me, &mine, theirs).take(BRANCHES_MAX.get()) {
+        for at in differing(self.seat.me, &mine, theirs).take(BRANCHES_MAX[usize::from(level)].get()) {
             let child = index * CHILDREN as u16 + at as u16;
             if level + 1 == LEVELS {
                 self.send_bucket(from, range, child, false);
