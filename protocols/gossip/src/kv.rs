@@ -24,7 +24,8 @@
 //! 1. A write's *dot* is its replica and that replica's count of writes. Every message waits until all earlier changes are
 //!    durable. So no dot that a peer has seen is used again, and the knowledge that a replica has reported never decreases.
 //! 2. If a replica's knowledge covers a dot, the replica holds that write or a later one of the same key, or has removed a later
-//!    tombstone. This holds for its own writes. It holds for the knowledge of a peer once the replica has taken in that peer's feed
+//!    tombstone. This holds for its own writes, and for a write that it has just taken in. So that dot is covered if all earlier
+//!    ones of its origin are. It holds for the knowledge of a peer once the replica has taken in that peer's feed
 //!    without a gap, up to the end that the feed had when the peer read its knowledge. Only then are the two merged. A register
 //!    only moves towards the end, so batches leave none out if each was made after those before it in the feed. Therefore a batch
 //!    from before the sender last went back does not count. The record of the knowledge follows those of the writes.

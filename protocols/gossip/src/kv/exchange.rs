@@ -158,6 +158,9 @@ impl GossipStore {
         } else {
             self.counts.redundant += 1;
         }
+        if is_new {
+            self.learn_next(write);
+        }
     }
 
     fn digest_for(&self, peer: NodeId) -> Digest {

@@ -28,7 +28,7 @@ pub(super) struct Journal {
     life: Option<(Life, Lsn)>,
     /// The writes that have won since the last record.
     unrecorded: ItemsBuilder<Write>,
-    /// Whether the knowledge of a peer was merged since the last record.
+    /// Whether the knowledge of other origins has grown since the last record.
     has_learned: bool,
     /// Records that are not durable, each with the position up to which the feed is durable with it.
     unsynced: VecDeque<(Lsn, Position)>,
@@ -83,6 +83,15 @@ impl GossipStore {
     pub(super) fn learn(&mut self, knowledge: &VectorClock) {
         if matches!(knowledge.compare(&self.knowledge), Order::After | Order::Concurrent) {
             self.knowledge.merge(knowledge);
+            self.journal.has_learned = true;
+        }
+    }
+
+    /// Covers a write that was taken in, if it is the next one of its origin. Other peers then skip it, although
+    /// no exchange has ended. On a full link, none may end for a long time.
+    pub(super) fn learn_next(&mut self, write: &Write) {
+        if write.count == self.knowledge.get(write.origin) + 1 {
+            self.knowledge.raise(write.origin, write.count);
             self.journal.has_learned = true;
         }
     }
