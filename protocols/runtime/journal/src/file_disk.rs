@@ -120,6 +120,21 @@ impl FileDisk {
     }
 }
 
+impl FileDisk {
+    /// Like [`reserve`](Disk::reserve), but takes no space. That is much quicker on a file system in memory.
+    pub(crate) fn create_sparse(&mut self, segment: u64, bytes: u64) -> io::Result<()> {
+        let file = self.create(segment)?;
+        file.set_len(bytes.max(file.metadata()?.len()))?;
+        self.open.push(Open { segment, file, is_direct: false });
+        Ok(())
+    }
+
+    fn create(&mut self, segment: u64) -> io::Result<File> {
+        self.change()?;
+        OpenOptions::new().read(true).write(true).create(true).truncate(false).open(self.name(segment))
+    }
+}
+
 impl Disk for FileDisk {
     fn list(&mut self) -> io::Result<Vec<u64>> {
         let mut segments = Vec::new();
@@ -132,12 +147,10 @@ impl Disk for FileDisk {
     }
 
     fn reserve(&mut self, segment: u64, bytes: u64) -> io::Result<()> {
-        self.change()?;
-        let name = self.name(segment);
-        let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(name)?;
+        let file = self.create(segment)?;
         match rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, bytes) {
             // Without reservation, space is allocated when it is written, and may run out then. The journal handles both cases.
-            Err(Errno::OPNOTSUPP) => file.set_len(bytes.max(file.metadata()?.len()))?,
+            Err(Errno::OPNOTSUPP) => return self.create_sparse(segment, bytes),
             outcome => outcome?,
         }
         self.open.push(Open { segment, file, is_direct: false });

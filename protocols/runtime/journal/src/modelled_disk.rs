@@ -45,7 +45,7 @@ impl Disk for ModelledDisk {
     }
 
     fn reserve(&mut self, segment: u64, bytes: u64) -> io::Result<()> {
-        self.in_files(|files| files.reserve(segment, bytes))
+        self.in_files(|files| files.create_sparse(segment, bytes))
     }
 
     /// A timed step is charged what it takes here to read from the kernel's cache.
