@@ -208,7 +208,7 @@ fn growth(Basis { conditions, capacity }: &Basis<'_>, outstanding: u32) -> f64 {
 
 /// The values that an operation meets at its key. The one exception to the law: a store with siblings must
 /// keep and return all concurrent writes (DeCandia et al., SOSP 2007, §4.4), so its work grows with them.
-fn siblings(point: &Point, outstanding: u32) -> f64 {
+pub(super) fn siblings(point: &Point, outstanding: u32) -> f64 {
     if point.system.about().keys != Keys::Siblings {
         return 1.0;
     }

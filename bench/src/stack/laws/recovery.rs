@@ -15,12 +15,14 @@ use std::time::Duration;
 use qlab_os::model::Work;
 use qlab_report::numbers::count;
 
+use super::no_collapse::siblings;
 use super::responses::Responses;
 use super::{Basis, Broken, quiet};
 use crate::measure::load::FAULT_SLICE;
 use crate::plan::{Kind, Point, ROUND_TRIP_MIN};
 use crate::stack::conditions::Conditions;
 use crate::stack::experiment::Faults;
+use crate::stack::machine::LARGE_BYTES;
 use crate::stack::numbers::{percent, seconds};
 use crate::stack::runs::{Arrivals, Load, Offer};
 
@@ -28,6 +30,8 @@ use crate::stack::runs::{Arrivals, Load, Offer};
 /// system's timeouts: the Raft paper (§5.6) puts them one order of magnitude above the round trip.
 const ELECTION_ROUND_TRIPS: u32 = 13;
 const RATE_PER_S_MIN: f64 = 1.0;
+/// The share of the capacity up to which the law holds.
+const LOAD_SHARE_MAX: f64 = 0.5;
 /// The highest rate, and the most traffic on all links together. More would take long to simulate.
 const RATE_PER_S_MAX: f64 = 8000.0;
 const BYTES_PER_S_MAX: f64 = 10e6;
@@ -64,7 +68,8 @@ pub(super) struct Timetable {
 }
 
 impl Timetable {
-    pub(super) fn of(Basis { conditions, capacity }: &Basis<'_>, faults: &Faults) -> Self {
+    pub(super) fn of(basis: &Basis<'_>, faults: &Faults) -> Self {
+        let Basis { conditions, capacity } = basis;
         let faulty = Point { faults: faults.beginning_at(Duration::ZERO), ..conditions.point.clone() };
         let failover = faulty.client_timeout() + 2 * election(conditions);
         let outage = failover.max(faults.span());
@@ -73,6 +78,9 @@ impl Timetable {
         let mut per_s = (faults.load_share * assured_per_s).min(per_s_max);
         if faults.faults.iter().any(|fault| matches!(fault.kind, Kind::Loss(_))) {
             per_s = per_s.min(rate_after_loss_per_s(conditions, outage));
+        }
+        while per_s * sibling_cost(basis, per_s * outage.as_secs_f64()) > LOAD_SHARE_MAX * assured_per_s {
+            per_s *= 0.9;
         }
         let per_s = per_s.max(RATE_PER_S_MIN);
         let calm = whole_slices(
@@ -162,6 +170,15 @@ fn assured_per_s(conditions: &Conditions, capacity_per_s: f64) -> f64 {
     }
     per_s * f64::from(*connections)
         / f64::from(connections.div_ceil(replicas - 1) * replicas.min(connections))
+}
+
+/// How many times an operation costs what it did in the capacity's loop, behind such a backlog. The writes of
+/// a backlog are concurrent, so a store with siblings must return them all. If that leaves no spare capacity,
+/// the backlog keeps itself up. Apart from its values, an operation costs about as much as a large one.
+fn sibling_cost(Basis { conditions, capacity }: &Basis<'_>, backlog: f64) -> f64 {
+    let value_bytes = f64::from(conditions.point.values.mean());
+    let cost = |outstanding| f64::from(LARGE_BYTES) + value_bytes * siblings(&conditions.point, outstanding);
+    (cost(backlog as u32) / cost(capacity.outstanding)).max(1.0)
 }
 
 /// The replicas on one core.
