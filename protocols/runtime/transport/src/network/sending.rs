@@ -32,8 +32,9 @@ impl Network {
         let mut active = std::mem::take(&mut self.active);
         let (mut count, mut clients_until) = (0, None);
         active.retain(|link| {
-            let until =
-                self.serves_client(*link).then(|| *clients_until.get_or_insert_with(|| clock() + SENDING_TIME_MAX));
+            let until = self
+                .serves_client(*link)
+                .then(|| *clients_until.get_or_insert_with(|| clock() + SENDING_TIME_MAX));
             if is_over(until) {
                 return true;
             }
@@ -50,7 +51,8 @@ impl Network {
 
     fn serves_client(&mut self, link: LinkId) -> bool {
         self.accepts.is_some()
-            && find(&mut self.connections, link).is_some_and(|it| it.may_wait() && it.plane() == Plane::Client)
+            && find(&mut self.connections, link)
+                .is_some_and(|it| it.may_wait() && it.plane() == Plane::Client)
     }
 
     /// Sends what an active connection has, for one turn.
