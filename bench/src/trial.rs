@@ -87,7 +87,7 @@ impl Trial<'_> {
         }
         let of_link = link_bytes_per_s * round_trip.as_secs_f64();
         let in_flight_bytes = f64::from(in_flight_bytes(round_trip)).min(of_link) as u32;
-        Tuning { congestion: self.point.congestion, in_flight_bytes }
+        Tuning { congestion: self.point.congestion, in_flight_bytes, other_groups: self.point.groups - 1 }
     }
 
     /// Whether a kernel grants its sockets smaller buffers than the transport asks for.

@@ -11,7 +11,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::counters::Counts;
 use crate::socket::Bound;
-use crate::tuning::{LINK_QUEUE_BYTES, SEND_WAIT_MAX};
+use crate::tuning::SEND_WAIT_MAX;
 
 /// Datagrams that Linux takes in one call.
 const SEGMENTS_MAX: usize = 64;
@@ -23,11 +23,11 @@ pub(crate) enum Device {
 }
 
 impl Device {
-    pub(crate) fn new(socket: Bound) -> io::Result<Self> {
+    pub(crate) fn new(socket: Bound, queue_bytes: usize) -> io::Result<Self> {
         Ok(match socket {
             Bound::Real(socket) => {
                 // Linux doubles this, and reports room while less than half of the result is used.
-                socket.set_send_buffer_size(LINK_QUEUE_BYTES)?;
+                socket.set_send_buffer_size(queue_bytes)?;
                 let state = UdpSocketState::new((&socket).into())?;
                 Self::Real(socket.into(), state)
             }
@@ -85,11 +85,11 @@ impl Device {
         }
     }
 
-    /// Whether less than [`LINK_QUEUE_BYTES`] wait for the link.
-    pub(crate) fn has_room(&self) -> bool {
+    /// Whether less than the `queue_bytes` that it was made with wait for the link.
+    pub(crate) fn has_room(&self, queue_bytes: usize) -> bool {
         match self {
             Self::Real(socket, _) => wait(&mut [PollFd::new(socket, PollFlags::OUT)], Duration::ZERO),
-            Self::Modelled(port) => port.unsent_bytes() < LINK_QUEUE_BYTES,
+            Self::Modelled(port) => port.unsent_bytes() < queue_bytes,
         }
     }
 

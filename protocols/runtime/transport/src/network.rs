@@ -109,7 +109,7 @@ impl Network {
     ) -> io::Result<Self> {
         let (crypto, admission) = accepts.unzip();
         let config = Arc::new(quic::endpoint_config(identity, socket.datagram_bytes_max));
-        let udp = Udp::new(Device::new(socket.bound)?, admission, link, clock());
+        let udp = Udp::new(socket.bound, socket.tuning.queue_bytes(), admission, link, clock())?;
         // This configuration is replaced for each connection, once its remote address is known.
         let address = udp.device.local_address()?;
         let transport = || transport(address, false, socket.tuning, &socket.meter);
@@ -327,7 +327,8 @@ impl Network {
 
     /// Whether there is something to do at once.
     pub(crate) fn is_ready(&self) -> bool {
-        !self.active.is_empty() || !self.changes.is_empty() || !self.is_drained
+        let may_send = !self.waiting.is_empty() && self.udp.is_known_to_have_room();
+        !self.active.is_empty() || !self.changes.is_empty() || !self.is_drained || may_send
     }
 
     pub(crate) const fn device(&self) -> &Device {

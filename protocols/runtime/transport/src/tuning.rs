@@ -38,9 +38,11 @@ pub const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 
 /// Bytes that may [wait for the link](crate::waiting) in the kernel. They take 42 ms at 100 Mbit/s. At 1 Gbit/s
 /// they take 4 ms, which keeps the link busy during a burst.
-pub(crate) const LINK_QUEUE_BYTES: usize = 512 << 10;
-/// Bytes that are sent between two looks at that queue.
-pub(crate) const UNCHECKED_BYTES_MAX: usize = 128 << 10;
+const LINK_QUEUE_BYTES: usize = 512 << 10;
+/// Sockets that share a link divide that queue, down to this part: two of the largest system calls.
+const SOCKET_QUEUE_BYTES_MIN: usize = 128 << 10;
+/// How often a socket looks at its queue while it fills it.
+pub(crate) const LOOKS_PER_QUEUE: usize = 4;
 /// Time until the next look at a full queue. An acknowledgement usually arrives sooner.
 pub(crate) const LINK_RETRY: Duration = Duration::from_millis(2);
 
@@ -158,6 +160,9 @@ pub struct Tuning {
     pub congestion: Congestion,
     /// The bandwidth of the paths times their longest round trip.
     pub in_flight_bytes: u32,
+    /// The replicas of other groups that send over the same link.
+    #[serde(default)]
+    pub other_groups: u16,
 }
 
 impl Tuning {
@@ -165,6 +170,11 @@ impl Tuning {
     #[must_use]
     pub fn stream_window_bytes(self) -> u32 {
         self.in_flight_bytes.max(STREAM_WINDOW_BYTES)
+    }
+
+    /// Bytes of this socket that may wait for the link. A heartbeat waits for those of all groups.
+    pub(crate) fn queue_bytes(self) -> usize {
+        (LINK_QUEUE_BYTES / (usize::from(self.other_groups) + 1)).max(SOCKET_QUEUE_BYTES_MIN)
     }
 }
 

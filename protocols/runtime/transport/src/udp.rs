@@ -5,7 +5,7 @@
 //! one call (generic segmentation offload).
 
 use std::collections::VecDeque;
-use std::io::IoSliceMut;
+use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
@@ -17,7 +17,8 @@ use crate::admission::Admission;
 use crate::counters::Counts;
 use crate::device::Device;
 use crate::link::{LinkControl, Transit};
-use crate::tuning::{LINK_RETRY, RECEIVE_BLOCK_BYTES, UNCHECKED_BYTES_MAX};
+use crate::socket::Bound;
+use crate::tuning::{LINK_RETRY, LOOKS_PER_QUEUE, RECEIVE_BLOCK_BYTES};
 
 /// Largest number of bytes that one system call sends or receives in one buffer.
 const BUFFER_BYTES: usize = 65_507;
@@ -25,6 +26,8 @@ const BUFFER_BYTES: usize = 65_507;
 const STRIDE_BYTES: usize = (64 << 10) + 64;
 /// Longest datagram that waits for others. A longer one costs far more than its system call.
 const GATHERED_BYTES_MAX: usize = 1500;
+/// Most datagrams of one connection that do so. Otherwise two answers would cost more system calls than one.
+const GATHERED_SEGMENTS_MAX: usize = 4;
 
 /// What the kernel counts against the socket's buffer for each call, besides its contents.
 const BOOKKEEPING_BYTES: usize = 768;
@@ -46,7 +49,8 @@ pub(crate) struct Udp {
     /// Received datagrams are slices of this block.
     block: BytesMut,
     gathered: Gathered,
-    /// Bytes that were sent since the device last had room.
+    /// Bytes that may wait for the link, and those that were sent since the device last had room.
+    queue_bytes: usize,
     unchecked_bytes: usize,
     admission: Option<(Admission, Instant)>,
     transit: Option<Transit>,
@@ -56,13 +60,15 @@ pub(crate) struct Udp {
 
 impl Udp {
     pub(crate) fn new(
-        device: Device,
+        socket: Bound,
+        queue_bytes: usize,
         admission: Option<Admission>,
         link: Option<LinkControl>,
         now: Instant,
-    ) -> Self {
-        Self {
-            device,
+    ) -> io::Result<Self> {
+        Ok(Self {
+            device: Device::new(socket, queue_bytes)?,
+            queue_bytes,
             buffers: vec![0; BATCH_SIZE * STRIDE_BYTES],
             block: BytesMut::new(),
             gathered: Gathered::default(),
@@ -70,7 +76,7 @@ impl Udp {
             admission: admission.map(|admission| (admission, now)),
             transit: link.map(Transit::new),
             full_until: now,
-        }
+        })
     }
 
     /// Appends what has arrived, up to one batch. Never waits. Returns whether that was everything.
@@ -123,8 +129,10 @@ impl Udp {
             return;
         }
         self.unchecked_bytes += transmit.contents.len() + BOOKKEEPING_BYTES;
-        if transmit.contents.len() <= GATHERED_BYTES_MAX && transmit.segment_size.is_none() {
-            self.gathered.push(transmit);
+        if segment <= GATHERED_BYTES_MAX && transmit.contents.len() <= GATHERED_SEGMENTS_MAX * segment {
+            for contents in transmit.contents.chunks(segment) {
+                self.gathered.push(&Transmit { contents, segment_size: None, ..*transmit });
+            }
         } else {
             self.device.send(transmit, counts);
         }
@@ -133,10 +141,15 @@ impl Udp {
     /// Whether the queue before the link is short.
     pub(crate) fn has_room(&mut self) -> bool {
         mutant!("transport: heartbeats wait behind the queue of a full link", { return true });
-        if self.unchecked_bytes >= UNCHECKED_BYTES_MAX && self.device.has_room() {
+        if !self.is_known_to_have_room() && self.device.has_room(self.queue_bytes) {
             self.unchecked_bytes = 0;
         }
-        self.unchecked_bytes < UNCHECKED_BYTES_MAX
+        self.is_known_to_have_room()
+    }
+
+    /// The same without a system call.
+    pub(crate) const fn is_known_to_have_room(&self) -> bool {
+        self.unchecked_bytes < self.queue_bytes / LOOKS_PER_QUEUE
     }
 
     /// Sends everything that waits and is due.
@@ -289,8 +302,9 @@ mod tests {
 
     #[test]
     fn a_call_has_as_many_datagrams_as_the_kernel_takes() {
-        let device = Device::new(crate::Socket::bind(address(0)).unwrap().bound).unwrap();
-        let udp = Udp::new(device, None, None, crate::network::clock());
+        let socket = crate::Socket::bind(address(0)).unwrap();
+        let udp =
+            Udp::new(socket.bound, socket.tuning.queue_bytes(), None, None, crate::network::clock()).unwrap();
         let expected = [45, 10, 7].map(|segments: usize| segments.min(udp.device.segments_max()));
         assert_eq!([1452, 6000, 8952].map(|bytes| udp.segments_max(bytes)), expected);
     }
