@@ -5,6 +5,10 @@ use qlab_kernel::client::{ANSWER_HEADER_BYTES, AnswerBuilder};
 use qlab_kernel::limits::FRAME_BYTES_MAX;
 use qlab_kernel::{Index, Reply, ReplyBody, Sequence, SessionId};
 
+/// Answers share a frame up to this size. A client sees none of them before the frame's end, so on a slow link
+/// it would take a long frame for silence.
+#[doc(hidden)]
+pub const SHARED_FRAME_BYTES: usize = 128 << 10;
 /// Bytes of an outcome in an answer.
 const OUTCOME_BYTES: usize = 9;
 /// Bytes of a value in an answer, before the value itself.
@@ -80,9 +84,9 @@ pub fn pack(replies: impl Iterator<Item = Reply>, answers: &mut impl Answers) {
         }
         let mut last = first;
         push(answer, &last.body);
-        while let Some(next) = replies
-            .next_if(|next| follows(&last, next) && answer.len() + body_bytes(&next.body) <= FRAME_BYTES_MAX)
-        {
+        while let Some(next) = replies.next_if(|next| {
+            follows(&last, next) && answer.len() + body_bytes(&next.body) <= SHARED_FRAME_BYTES
+        }) {
             push(answer, &next.body);
             last = next;
         }

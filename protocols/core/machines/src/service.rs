@@ -10,7 +10,7 @@ use qlab_kernel::{
 };
 use qlab_parts::{SavedSessions, Sessions};
 
-use crate::answers::{item_bytes, outcomes_bytes, value_bytes};
+use crate::answers::{SHARED_FRAME_BYTES, item_bytes, outcomes_bytes, value_bytes};
 use crate::lookahead::{Lookahead, commands};
 use crate::{Answers, Machine};
 
@@ -245,7 +245,7 @@ impl<M: Machine> Service<M> {
             let value = self.machine.query(command);
             let len = value.bytes.len();
             let answer_with_room = match answer {
-                Some(begun) if begun.len() + item_bytes(len) <= FRAME_BYTES_MAX => begun,
+                Some(begun) if begun.len() + item_bytes(len) <= SHARED_FRAME_BYTES => begun,
                 _ => {
                     let Some(fresh) =
                         answers.room_for((session, sequence), self.chain.index, value_bytes(len))

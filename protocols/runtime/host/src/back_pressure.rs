@@ -10,6 +10,9 @@
 //! Heartbeats and votes wait for the end of a burst. So a replica whose bursts take long reads fewer requests,
 //! which also makes its entries smaller. Packed requests count by their commands. On a core that is neither slow
 //! nor crowded, a burst may have 8,192.
+//!
+//! Large values take most of their time outside the burst, while they are received and sent. So a replica whose
+//! whole turns take long reads fewer bytes.
 
 use std::time::Duration;
 
@@ -38,6 +41,8 @@ const RECENT_COMMANDS: usize = 4096;
 const BURST_TIME_MAX: Duration = Duration::from_millis(50);
 /// Requests that a burst may always take. With fewer, its fixed costs would dominate.
 const BURST_REQUESTS_MIN: usize = 64;
+/// The same in bytes: the largest value.
+const BURST_BYTES_MIN: usize = 128 << 10;
 /// Commands that a burst of packed requests may take on a fast core.
 const BURST_COMMANDS_MAX: usize = 8 * BURST_INPUTS_MAX;
 /// The limit of requests does not grow for so many times the length of a burst. The work that they cause comes
@@ -57,6 +62,9 @@ pub(crate) struct BackPressure {
     requests_max: usize,
     requests: usize,
     grows_from: Time,
+    /// The bytes of requests and their answers that a burst may take, and those that the last one has taken.
+    burst_bytes_max: usize,
+    burst_bytes: usize,
 }
 
 /// The size of recent commands.
@@ -112,12 +120,15 @@ impl BackPressure {
             requests_max: 2 * BURST_REQUESTS_MIN,
             requests: 0,
             grows_from: Time(0),
+            burst_bytes_max: usize::MAX,
+            burst_bytes: 0,
         }
     }
 
     pub(crate) fn requested(&mut self, commands: usize, bytes: usize) {
         self.requests += commands.max(1);
         self.requested.add(commands, bytes);
+        self.burst_bytes += bytes + commands * self.answered.bytes();
     }
 
     pub(crate) fn answered(&mut self, now: Time, commands: usize, bytes: usize) {
@@ -142,6 +153,16 @@ impl BackPressure {
         self.grows_from = now + took.min(BURST_TIME_MAX) * CALM_BURSTS;
     }
 
+    /// The messages of the last burst are sent, and the datagrams for the next one received.
+    pub(crate) fn end_turn(&mut self, took: Duration) {
+        let taken = std::mem::take(&mut self.burst_bytes);
+        if took > BURST_TIME_MAX {
+            self.burst_bytes_max = BURST_BYTES_MIN.max(taken.min(self.burst_bytes_max) / 2);
+        } else if took <= BURST_TIME_MAX / 2 {
+            self.burst_bytes_max = self.burst_bytes_max.saturating_mul(2);
+        }
+    }
+
     /// What the next burst may take from clients. `core_bytes` is what the core takes without a refusal.
     pub(crate) fn room(&self, backlog: usize, core_bytes: usize) -> Room {
         let shown = mutant!(self.peak.most, "host: a distant replica admits all work at once", usize::MAX);
@@ -151,6 +172,7 @@ impl BackPressure {
         }
         let command_bytes = (self.requested.bytes() + self.answered.bytes()).clamp(1, self.bytes_max);
         let bytes = self.bytes_max.saturating_sub(backlog * command_bytes).min(core_bytes);
+        let bytes = bytes.min(self.burst_bytes_max);
         let frames = bytes.div_ceil(command_bytes).min(self.requests_max);
         // Only its size shows how many commands an unread request has. Twice the limit allows for uneven sizes.
         let commands =
@@ -205,6 +227,19 @@ mod tests {
         assert_eq!(pressure.room(0, usize::MAX).bytes, 4 * 6400);
         pressure.requests_max = BURST_INPUTS_MAX;
         assert_eq!(pressure.room(0, usize::MAX).bytes, 128 * 6400);
+    }
+
+    #[test]
+    fn a_long_turn_halves_the_bytes_of_a_burst_and_a_short_one_doubles_them() {
+        let mut pressure = BackPressure::new(Duration::ZERO);
+        pressure.requested(1, 16 << 10);
+        let frames = [10, 80, 80, 80, 80, 80, 40, 10, 10].map(|turn_ms| {
+            let frames = pressure.room(0, usize::MAX).frames;
+            (0..frames).for_each(|_| pressure.requested(1, 16 << 10));
+            pressure.end_turn(Duration::from_millis(turn_ms));
+            frames
+        });
+        assert_eq!(frames, [128, 128, 64, 32, 16, 8, 8, 8, 16]);
     }
 
     #[test]

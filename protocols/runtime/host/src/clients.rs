@@ -18,6 +18,7 @@ use qlab_kernel::client::AnswerBuilder;
 use qlab_kernel::limits::SESSIONS_CEILING;
 use qlab_kernel::{Batch, Index, NodeId, Refusal, Sequence, SessionId, Ticket};
 use qlab_machines::Answers;
+use qlab_machines::answers::SHARED_FRAME_BYTES;
 use qlab_parts::SharedTable;
 use qlab_transport::LinkId;
 use rustc_hash::FxHashMap;
@@ -27,9 +28,6 @@ use crate::taken::Taken;
 /// Bytes that may wait on a client's connection: requests at the client, and answers at the replica. A frame that finds the queue
 /// full is lost until the client retries.
 pub const CLIENT_QUEUE_BYTES: usize = 64 << 20;
-/// Answers share a frame up to this size. A client sees none of them before the frame's end, so on a slow link
-/// it would take a long frame for silence.
-const SHARED_FRAME_BYTES: usize = 128 << 10;
 /// Number of a client's connections whose queues the answers of one burst can fill.
 const FULL_CONNECTIONS: usize = 4;
 /// Maximum number of sessions whose connection is remembered: twice the most sessions that a service keeps. Beyond

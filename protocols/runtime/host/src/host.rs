@@ -141,9 +141,13 @@ impl Host<'_> {
         };
         self.endpoint.limit_clients(room);
         self.tracer.hold_clients(!room.is_open(), began);
+        let mut turn_began = Some(burst_began);
         loop {
             self.endpoint.flush();
             self.endpoint.receive(arrivals, BURST_INPUTS_MAX);
+            if let Some(began) = turn_began.take() {
+                self.back_pressure.end_turn(clock::now().since(began));
+            }
             self.tracer.end_burst(clock::now);
             // Messages have left before the disk is awaited.
             self.journal.commit_due(arrivals.is_empty());
