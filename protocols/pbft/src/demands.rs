@@ -21,7 +21,7 @@ pub(crate) struct Demand {
     /// The peers that have vouched for the copy or repaired it.
     pub(crate) vouchers: NodeSet,
     pub(crate) at: Time,
-    /// When a backup has last relayed its own demand.
+    /// When a backup has last repeated its own demand. A confirmation sets it back to `at`.
     pub(crate) relayed_at: Time,
 }
 
@@ -106,6 +106,8 @@ impl Demands {
         let confirms = entry.confirmed_at.is_none() && is_enough(&entry.demand);
         if confirms {
             entry.confirmed_at = Some(now);
+            // Only now do repairs count, so the next repetition must not wait.
+            entry.demand.relayed_at = entry.demand.at;
             self.confirmed.insert((now, number));
         }
         confirms
