@@ -7,9 +7,6 @@
 //! relay them, which multiplies the work of a cluster that is only slow. The first request of a session goes to
 //! all replicas, so that each knows which generator awaits its answers. The laboratory's backups get an
 //! introduction in its place.
-//!
-//! One such complaint is enough to replace a primary, and each costs messages between all replicas. So many bundles take
-//! turns: the others send their probes to the primary alone.
 //! Answers of all bundles are counted together, because a replica may answer over any of them.
 //!
 //! Replicas that lead in turn name no primary. Every request then goes to all of them, and a change of the leader sends nothing again.
@@ -41,8 +38,6 @@ use crate::target::{Event, Target};
 /// Requests of a session that go to all replicas after a redirect. Backups keep only a few dozen, and each costs
 /// them many messages.
 const COMPLAINTS_MAX: u32 = 16;
-/// If all bundles of a group time out, so many of them complain.
-const COMPLAINING_BUNDLES: usize = 16;
 /// The time in which replicas that have a primary name it, after a complaint.
 const NAMING_TIME: Duration = Duration::from_millis(500);
 
@@ -92,8 +87,6 @@ struct Group<P> {
     unnamed_since: Option<Time>,
     /// Whether they answer and still name none, as wary replicas of Jolteon do.
     asks_all: bool,
-    /// When a bundle last complained.
-    complained_at: Option<Time>,
 }
 
 #[derive(Clone, Debug)]
@@ -104,7 +97,6 @@ struct Bundle {
     up: bool,
     /// Whether a command went another way because the primary was not connected.
     has_bypassed: bool,
-    timeouts: usize,
     sessions: BTreeMap<SessionId, Session>,
 }
 
@@ -164,7 +156,6 @@ impl<P: Prove> Voting<P> {
             primary_link: None,
             unnamed_since: None,
             asks_all: false,
-            complained_at: None,
         };
         Ok(Self {
             links: Links::start(wires, groups, size, links * size, Redial::Same, reach)?,
@@ -174,7 +165,6 @@ impl<P: Prove> Voting<P> {
                     connected: vec![false; size],
                     up: false,
                     has_bypassed: false,
-                    timeouts: 0,
                     sessions: BTreeMap::new()
                 };
                 links
@@ -278,19 +268,6 @@ impl<P: Prove> Voting<P> {
             }
         }
         Some(carrier * self.replicas.len() + primary)
-    }
-
-    /// Whether a bundle complains at this timeout. It does in its turn, and if none has done so lately.
-    fn takes_turn(&mut self, link: usize, now: Time) -> bool {
-        let turns = (self.bundles.len() / self.groups.count()).div_ceil(COMPLAINING_BUNDLES);
-        self.bundles[link].timeouts += 1;
-        let is_turn = (link / self.groups.count() + self.bundles[link].timeouts).is_multiple_of(turns);
-        let complained_at = &mut self.group(link).complained_at;
-        let complains = is_turn || complained_at.is_none_or(|at| at + NAMING_TIME <= now);
-        if complains {
-            *complained_at = Some(now);
-        }
-        complains
     }
 
     fn on_event(&mut self, now: Time, event: Event) {
@@ -420,14 +397,13 @@ impl<P: Prove> Target for Voting<P> {
     fn redirect(&mut self, link: usize, leader: Option<NodeId>) {
         let now = Time(monotonic_ns());
         self.update_responders(self.groups.of_number(link), |responders| responders.recall(now));
-        let complains = leader.is_none() && self.takes_turn(link, now);
-        if complains {
+        if leader.is_none() {
             self.links.connections.suspect_group(self.groups.of_number(link));
             // What a replica has named long ago must not outweigh what the others say now.
             self.group(link).votes.forget_leader();
             self.group(link).unnamed_since.get_or_insert(now);
         }
-        let complaints = if complains { COMPLAINTS_MAX } else { 0 };
+        let complaints = if leader.is_none() { COMPLAINTS_MAX } else { 0 };
         self.bundles[link].sessions.values_mut().for_each(|session| session.complaints = complaints);
         if self.bundles[link].up {
             self.output.push(Event::Up { link });
