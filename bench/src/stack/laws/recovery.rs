@@ -9,9 +9,13 @@
 //!    were. The longer of the two is the *outage*.
 //! 3. Three times the backlog of one outage, divided by the spare capacity. Clients are unserved for at most
 //!    two outages, which leaves a margin of a half.
+//!
+//! A backlog makes siblings, and those lower the capacity. The half is of that lower capacity.
 
 use std::time::Duration;
 
+use qlab_causality::dotted::SIBLINGS_MAX;
+use qlab_kernel::limits::FRAME_BYTES_MAX;
 use qlab_os::model::Work;
 use qlab_report::numbers::count;
 
@@ -177,7 +181,11 @@ fn assured_per_s(conditions: &Conditions, capacity_per_s: f64) -> f64 {
 /// the backlog keeps itself up. Apart from its values, an operation costs about as much as a large one.
 fn sibling_cost(Basis { conditions, capacity }: &Basis<'_>, backlog: f64) -> f64 {
     let value_bytes = f64::from(conditions.point.values.mean());
-    let cost = |outstanding| f64::from(LARGE_BYTES) + value_bytes * siblings(&conditions.point, outstanding);
+    // The siblings of a key are limited, and fit a frame.
+    let bytes_max = (SIBLINGS_MAX as f64 * value_bytes).min(FRAME_BYTES_MAX as f64);
+    let cost = |outstanding| {
+        f64::from(LARGE_BYTES) + bytes_max.min(value_bytes * siblings(&conditions.point, outstanding))
+    };
     (cost(backlog as u32) / cost(capacity.outstanding)).max(1.0)
 }
 
@@ -196,11 +204,13 @@ fn restart(conditions: &Conditions, operations: f64, capacity_per_s: f64) -> Dur
 }
 
 /// Random loss shrinks the congestion window, and NewReno then needs a round trip for each datagram of it.
-/// So a load with loss is no higher than the window that grows within an outage can carry. Where groups share a
-/// core, a round trip includes a turn of each.
+/// So a load with loss is no higher than the window that grows within an outage can carry. A replica with a backlog
+/// reads acknowledgements once in a turn. That counts between sites, and for each group that shares a core.
 fn rate_after_loss_per_s(conditions: &Conditions, outage: Duration) -> f64 {
-    let turns = if sharing(conditions) > 1 { sharing(conditions) * TURN } else { Duration::ZERO };
-    let round_trip_s = conditions.round_trip().max(turns).as_secs_f64();
+    if sharing(conditions) == 1 && conditions.round_trip().is_zero() {
+        return f64::INFINITY;
+    }
+    let round_trip_s = (conditions.round_trip() + sharing(conditions) * TURN).as_secs_f64();
     let window_bytes = DATAGRAM_BYTES * outage.as_secs_f64() / round_trip_s;
     window_bytes / round_trip_s / (f64::from(conditions.point.values.mean()) + OPERATION_BYTES)
 }
