@@ -30,6 +30,8 @@ pub struct Sightings {
     reads: Vec<Sighting>,
     values: Vec<u64>,
     replacements: Vec<Replacement>,
+    #[serde(default)]
+    resent: Vec<u64>,
 }
 
 /// A write whose context covered an earlier value.
@@ -61,6 +63,7 @@ impl Sightings {
             .iter()
             .for_each(|read| self.saw(read.key, read.sent_ns, other.values(read).iter().copied()));
         self.replacements.extend(&other.replacements);
+        self.resent.extend(&other.resent);
     }
 
     /// All reads, in the order in which they were answered.
@@ -79,6 +82,13 @@ impl Sightings {
     #[must_use]
     pub fn replacements(&self) -> &[Replacement] {
         &self.replacements
+    }
+
+    /// The ids of the writes that were sent again. It is unknown with which of their contexts they took effect.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn resent(&self) -> &[u64] {
+        &self.resent
     }
 }
 
@@ -132,6 +142,11 @@ impl Contexts {
             known.current.iter().chain(known.context.single_writes()).filter(|value| value.id != id);
         replaced.for_each(|value| self.sightings.replaced(value.id, id));
         known.context.put(bytes, Some(value));
+    }
+
+    /// The put of this id is sent again.
+    pub(crate) fn resend(&mut self, id: u64) {
+        self.sightings.resent.push(id);
     }
 
     /// A put that was first sent at `sent_ns` was acknowledged, with this number in its outcome.

@@ -164,6 +164,7 @@ pub fn eventual(history: &History, sightings: Option<&Sightings>) -> (eventual::
         for read in sightings.reads() {
             checked.read(read.key.into(), read.sent_ns, sightings.values(read).iter().copied());
         }
+        sightings.resent().iter().for_each(|value| checked.resent(*value));
         replacements.extend(sightings.replacements().iter().map(|pair| (pair.replaced, pair.by)));
     }
     (checked, replacements)

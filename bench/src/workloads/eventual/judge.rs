@@ -1,10 +1,11 @@
 //! The verdict on an eventually consistent store, and the freshness of its reads.
 //!
-//! `converged` needs all of these: the replicas were compared and are equal, no value was read that no client wrote to that key, and
-//! no acknowledged write was lost except to one that may follow it. A store that promises fresh reads must also have no stale one.
+//! `converged` needs all of these: the replicas were compared and are equal, no value was read that no client wrote to that key, no
+//! acknowledged write was lost except to one that may follow it, and no replaced value stayed.
+//! A store that promises fresh reads must also have no stale one.
 //! [`qlab_checker::eventual`] checks the history.
 
-use qlab_checker::eventual::{Cases, Conflicts, Findings, Staleness};
+use qlab_checker::eventual::{Cases, Conflicts, Details, Findings, Staleness};
 use qlab_loadgen::history::History;
 use qlab_loadgen::sightings::Sightings;
 use qlab_loadgen::window::Window;
@@ -34,21 +35,25 @@ pub(super) struct Facts<'a> {
 #[derive(Clone, Copy, Default)]
 pub(super) struct Found {
     operations: u64,
-    findings: Findings,
-    in_window: Staleness,
+    details: Details,
 }
 
 impl Found {
     /// Adds what was found at other keys.
     pub(super) fn add(&mut self, other: Self) {
-        let (own, others) = (&mut self.findings, other.findings);
+        let Details { findings: own, in_window, returned, unjudged_keys, .. } = &mut self.details;
+        let others = other.details.findings;
         self.operations += other.operations;
         own.unread_keys += others.unread_keys;
-        for (own, others) in [(&mut own.unwritten, others.unwritten), (&mut own.lost, others.lost)] {
+        *unjudged_keys += other.details.unjudged_keys;
+        for (own, others) in [
+            (&mut own.unwritten, others.unwritten),
+            (&mut own.lost, others.lost),
+            (returned, other.details.returned),
+        ] {
             *own = Cases { count: own.count + others.count, first: own.first.or(others.first) };
         }
-        for (own, others) in [(&mut own.staleness, others.staleness), (&mut self.in_window, other.in_window)]
-        {
+        for (own, others) in [(&mut own.staleness, others.staleness), (in_window, other.details.in_window)] {
             *own = Staleness {
                 reads: own.reads + others.reads,
                 values: own.values + others.values,
@@ -64,8 +69,8 @@ impl Found {
 
 /// Judges what was found.
 pub(super) fn judge(found: Found, facts: &Facts<'_>) -> (Judgement, Freshness) {
-    let Found { operations, findings: Findings { unwritten, lost, unread_keys, staleness }, in_window } =
-        found;
+    let Found { operations, details: Details { findings, in_window, returned, unjudged_keys, .. } } = found;
+    let Findings { unwritten, lost, unread_keys, staleness } = findings;
     let example =
         |cases: Cases| cases.first.map(|(key, _)| format!("such as at key {key}")).unwrap_or_default();
     let mut judgement = Judgement::of(Verdict::Converged, operations);
@@ -78,6 +83,11 @@ pub(super) fn judge(found: Found, facts: &Facts<'_>) -> (Judgement, Freshness) {
     }
     if facts.eventual.reads_see_writes && staleness.stale > 0 {
         judgement.violate(&format!("{} reads missed a write that was acknowledged before", staleness.stale));
+    }
+    if facts.eventual.reads_see_writes && unjudged_keys > 0 {
+        judgement.mark_incomplete(&format!(
+            "{unjudged_keys} keys had too many concurrent writes to judge their reads"
+        ));
     }
     match facts.comparison {
         Comparison::Stuck(difference) => judgement.violate(difference),
@@ -92,11 +102,20 @@ pub(super) fn judge(found: Found, facts: &Facts<'_>) -> (Judgement, Freshness) {
                 example(lost)
             ));
         }
+        Comparison::Equal { .. } if returned.count > 0 => {
+            judgement.violate(&format!(
+                "{} values were still there although an acknowledged write had replaced them, {}",
+                returned.count,
+                example(returned)
+            ));
+        }
         Comparison::Equal { .. } if unread_keys > 0 => {
             judgement.mark_incomplete(&format!("{unread_keys} keys were not read after their last write"));
         }
         Comparison::Equal { .. } => {}
     }
+    // The busiest keys would be missing from the shares.
+    let in_window = if unjudged_keys > 0 { Staleness::default() } else { in_window };
     (judgement, freshness(&in_window, &staleness, facts.eventual.promise))
 }
 
@@ -106,9 +125,8 @@ pub(super) fn check(history: &History, facts: &Facts<'_>) -> Found {
         true => Conflicts::LastWriterWins { skew_ns: facts.skew_ns },
         false => Conflicts::Siblings { replacements },
     };
-    let (findings, in_window) =
-        checked.check_with_window(&conflicts, &(facts.window.start_ns..facts.window.end_ns));
-    Found { operations: history.len() as u64, findings, in_window }
+    let details = checked.check_with_window(&conflicts, &(facts.window.start_ns..facts.window.end_ns));
+    Found { operations: history.len() as u64, details }
 }
 
 /// The figures for a row of a store with this promise; `None` where nothing was counted.

@@ -2,22 +2,25 @@
 //!
 //! The caller waits until the replicas are equal, and then reads every key once more. The history is correct if
 //!
-//! 1. every value that a read found was written to that key, and
-//! 2. the last read of each key *reflects* every acknowledged write of that key: it found the write, or one that may follow it.
+//! 1. every value that a read found was written to that key,
+//! 2. the last read of each key *reflects* every acknowledged write of that key: it found the write, or one that may follow it, and
+//! 3. it finds no value that an acknowledged write has replaced.
 //!
 //! [`Conflicts`] says which writes may follow another. A read is stale if it does not reflect a write that was acknowledged before
 //! the read was sent. Values must be unique.
+
+mod last_writer;
+mod ranges;
+mod siblings;
 
 use std::{collections::HashSet, ops::Range};
 
 use rayon::prelude::*;
 
-use crate::{ABSENT, NEVER_NS};
+use self::last_writer::LastWriter;
+use self::siblings::{Replacements, Siblings};
+use crate::NEVER_NS;
 
-/// Number of the latest writes before a read that are searched for in its result. Older ones were replaced long before.
-const WRITES_MAX: usize = 16;
-/// Maximum number of writes that are visited when the writes that replaced one are searched.
-const STEPS_MAX: usize = 64;
 /// Upper ends of the classes of [`Staleness::by_age`], in nanoseconds.
 pub const AGES_NS: [u64; 6] = [1_000_000, 2_000_000, 5_000_000, 10_000_000, 50_000_000, u64::MAX];
 
@@ -26,7 +29,7 @@ pub const AGES_NS: [u64; 6] = [1_000_000, 2_000_000, 5_000_000, 10_000_000, 50_0
 pub struct Write {
     /// The key.
     pub key: u64,
-    /// The value; [`ABSENT`] for a deletion.
+    /// The value; [`ABSENT`](crate::ABSENT) for a deletion.
     pub value: u64,
     /// When it was first sent, in nanoseconds.
     pub sent_ns: u64,
@@ -48,7 +51,7 @@ pub enum Conflicts {
     /// The store keeps concurrent values side by side. A write follows the values that its client knew, and what those follow. A
     /// write that no read finds, and that no such write follows, may never have taken effect: it excuses nothing.
     Siblings {
-        /// Pairs of a value, and the value of a write whose client knew it.
+        /// Pairs of a value, and the value of a write whose client knew it: [`ABSENT`](crate::ABSENT) for a deletion.
         replacements: Vec<(u64, u64)>,
     },
 }
@@ -60,6 +63,7 @@ pub struct History {
     reads: Vec<Read>,
     /// The values of all reads.
     found: Vec<u64>,
+    resent: HashSet<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -91,12 +95,28 @@ struct Lag {
 pub struct Findings {
     /// Values that were read from a key to which no client wrote them.
     pub unwritten: Cases,
-    /// Acknowledged writes that the last read of their key does not reflect.
+    /// Acknowledged writes that the last read of their key does not reflect, and replaced values that it finds.
     pub lost: Cases,
-    /// Keys with a write that was acknowledged after their last read. Nothing is known about their writes.
+    /// Keys with a write that was acknowledged after their last read, or with too many concurrent writes to judge
+    /// their reads. Nothing is known about them.
     pub unread_keys: u64,
     /// How stale the reads were.
     pub staleness: Staleness,
+}
+
+/// The result of a check, with the kinds apart that [`Findings`] counts together.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Details {
+    /// Without `returned` and `unjudged_keys`.
+    pub findings: Findings,
+    /// The reads that were sent in a window. The last reads would lower every share of stale ones.
+    pub in_window: Staleness,
+    /// Values of last reads that an acknowledged write had replaced.
+    pub returned: Cases,
+    /// Keys whose reads are left out of the staleness, because judging them would take too much memory.
+    pub unjudged_keys: u64,
 }
 
 /// How often something happened.
@@ -149,186 +169,142 @@ impl History {
         self.reads.push(Read { key, sent_ns, first, count: self.found.len() - first });
     }
 
+    /// Notes that the write of this value was sent more than once. It may have taken effect before its client knew
+    /// all that it is listed to replace.
+    #[doc(hidden)]
+    pub fn resent(&mut self, value: u64) {
+        self.resent.insert(value);
+    }
+
     /// Checks the history, key by key.
     #[must_use]
     pub fn check(self, conflicts: &Conflicts) -> Findings {
-        self.check_with_window(conflicts, &(0..0)).0
+        let Details { mut findings, returned, unjudged_keys, .. } =
+            self.check_with_window(conflicts, &(0..0));
+        findings.lost.count += returned.count;
+        findings.lost.first = findings.lost.first.into_iter().chain(returned.first).min();
+        findings.unread_keys += unjudged_keys;
+        findings
     }
 
-    /// The same, and the staleness of the reads that were sent in a window. The last reads would lower every share of stale ones.
+    /// The same in more detail.
     #[doc(hidden)]
     #[must_use]
-    pub fn check_with_window(
-        mut self,
-        conflicts: &Conflicts,
-        window_ns: &Range<u64>,
-    ) -> (Findings, Staleness) {
+    pub fn check_with_window(mut self, conflicts: &Conflicts, window_ns: &Range<u64>) -> Details {
         self.writes.par_sort_unstable_by_key(|write| (write.key, write.acknowledged_ns));
         self.reads.par_sort_unstable_by_key(|read| (read.key, read.sent_ns));
-        let order = Order::of(conflicts);
-        let (mut writes, mut reads) = (&self.writes[..], &self.reads[..]);
-        let (mut findings, mut in_window) = (Findings::default(), Staleness::default());
+        let order = match conflicts {
+            Conflicts::LastWriterWins { skew_ns } => Order::Time { skew_ns: *skew_ns },
+            Conflicts::Siblings { replacements } => {
+                Order::Replacements(Replacements::new(replacements, self.resent))
+            }
+        };
+        let (mut writes, mut reads, mut details) = (&self.writes[..], &self.reads[..], Details::default());
         while let Some(key) =
             writes.first().map(|it| it.key).into_iter().chain(reads.first().map(|it| it.key)).min()
         {
             let (of_writes, of_reads);
             (of_writes, writes) = writes.split_at(writes.iter().take_while(|write| write.key == key).count());
             (of_reads, reads) = reads.split_at(reads.iter().take_while(|read| read.key == key).count());
-            let mut key = Key::new(of_writes, &order);
-            key.check(of_reads, &self.found, &mut findings);
-            for read in of_reads {
-                let Some(lag) = key.lag(read.sent_ns, read.values(&self.found)) else { continue };
-                findings.staleness.add(read, lag);
-                if window_ns.contains(&read.sent_ns) {
-                    in_window.add(read, lag);
-                }
-            }
+            Key::new(of_writes, of_reads, &self.found).check(&order, window_ns, &mut details);
         }
-        (findings, in_window)
+        details
     }
 }
 
 /// [`Conflicts`], ready for searches.
 enum Order {
-    Time {
-        skew_ns: u64,
-    },
-    /// The replacements sorted by the earlier value, and their reverse sorted by the later one.
-    Replacements {
-        forward: Vec<(u64, u64)>,
-        backward: Vec<(u64, u64)>,
-    },
+    Time { skew_ns: u64 },
+    Replacements(Replacements),
 }
 
-impl Order {
-    fn of(conflicts: &Conflicts) -> Self {
-        match conflicts {
-            Conflicts::LastWriterWins { skew_ns } => Self::Time { skew_ns: *skew_ns },
-            Conflicts::Siblings { replacements } => {
-                let mut forward = replacements.clone();
-                let mut backward: Vec<_> =
-                    forward.iter().map(|(earlier, later)| (*later, *earlier)).collect();
-                forward.par_sort_unstable();
-                backward.par_sort_unstable();
-                Self::Replacements { forward, backward }
-            }
-        }
-    }
-}
-
-/// The writes of one key.
+/// The operations of one key.
 struct Key<'a> {
-    order: &'a Order,
-    /// The acknowledged writes, in the order of their acknowledgements.
-    acknowledged: &'a [Write],
-    /// Each value with the time by which it had taken effect, sorted. The last pairs are the deletions.
-    values: Vec<(u64, u64)>,
-    /// With siblings, for each acknowledged write: the sorted replacements, from those of this write on.
-    replaced_by: Vec<&'a [(u64, u64)]>,
-    /// The values that the present read is known to reflect, and those that a search has reached.
-    reflected: Vec<u64>,
-    reached: Vec<u64>,
+    /// In the order of their acknowledgements, which gives them their numbers. Those without one come last.
+    writes: &'a [Write],
+    acknowledged: usize,
+    /// Each value with the number of its write, sorted. Of the deletions, the last to take effect comes last.
+    numbers: Vec<(u64, usize)>,
+    /// In the order in which they were sent.
+    reads: &'a [Read],
+    found: &'a [u64],
 }
 
 impl<'a> Key<'a> {
-    fn new(writes: &'a [Write], order: &'a Order) -> Self {
-        let mut values: Vec<_> =
-            writes.iter().map(|write| (write.value, write.acknowledged_ns.min(write.seen_ns))).collect();
-        values.sort_unstable();
-        let acknowledged = &writes[..writes.partition_point(|write| write.acknowledged_ns != NEVER_NS)];
-        let replaced_by = match order {
-            Order::Time { .. } => Vec::new(),
-            Order::Replacements { forward, .. } => {
-                acknowledged.iter().map(|write| from(forward, write.value)).collect()
-            }
-        };
-        Self { order, acknowledged, values, replaced_by, reflected: Vec::new(), reached: Vec::new() }
+    fn new(writes: &'a [Write], reads: &'a [Read], found: &'a [u64]) -> Self {
+        let mut numbers = Vec::from_iter(writes.iter().enumerate().map(|(number, it)| (it.value, number)));
+        numbers.sort_unstable_by_key(|(value, number)| (*value, writes[*number].effective_ns()));
+        let acknowledged = writes.partition_point(|write| write.acknowledged_ns != NEVER_NS);
+        Self { writes, acknowledged, numbers, reads, found }
     }
 
-    fn check(&self, reads: &[Read], found: &[u64], findings: &mut Findings) {
-        for read in reads {
-            let unwritten = read.values(found).iter().filter(|value| self.effective_ns(**value).is_none());
-            unwritten.for_each(|value| findings.unwritten.add(read.key, *value));
+    fn acknowledged(&self) -> &'a [Write] {
+        &self.writes[..self.acknowledged]
+    }
+
+    fn number_of(&self, value: u64) -> Option<usize> {
+        let last = self.numbers.partition_point(|(other, _)| *other <= value).checked_sub(1)?;
+        let (other, number) = self.numbers[last];
+        (other == value).then_some(number)
+    }
+
+    fn check(&self, order: &Order, window_ns: &Range<u64>, details: &mut Details) {
+        for read in self.reads {
+            let unwritten = read.values(self.found).iter().filter(|value| self.number_of(**value).is_none());
+            unwritten.for_each(|value| details.findings.unwritten.add(read.key, *value));
         }
-        let Some(last_write) = self.acknowledged.last() else { return };
-        match reads.last().filter(|read| read.sent_ns >= last_write.acknowledged_ns) {
-            None => findings.unread_keys += 1,
-            Some(read) => {
-                self.lost(read.values(found)).for_each(|write| findings.lost.add(write.key, write.value))
-            }
-        }
-    }
-
-    /// By when the write of a value had taken effect, or the last deletion; `None` if there is no such write.
-    fn effective_ns(&self, value: u64) -> Option<u64> {
-        let last = self.values.partition_point(|(other, _)| *other <= value).checked_sub(1)?;
-        Some(self.values[last]).filter(|(other, _)| *other == value).map(|(_, effective_ns)| effective_ns)
-    }
-
-    /// The acknowledged writes that a last read does not reflect.
-    fn lost(&self, found: &[u64]) -> impl Iterator<Item = &Write> {
-        let mut followed: HashSet<u64> = HashSet::new();
-        if let Order::Replacements { backward, .. } = self.order {
-            let mut next = found.to_vec();
-            while let Some(value) = next.pop() {
-                if followed.insert(value) {
-                    next.extend(partners(from(backward, value), value));
-                }
-            }
-        }
-        let latest_ns = self.latest_ns(found);
-        self.acknowledged.iter().filter(move |write| match self.order {
-            Order::Time { skew_ns } => !may_follow(latest_ns, write, *skew_ns),
-            Order::Replacements { .. } => !followed.contains(&write.value),
-        })
-    }
-
-    /// By when all writes that a read found had taken effect.
-    fn latest_ns(&self, found: &[u64]) -> Option<u64> {
-        let winners = if found.is_empty() { &[ABSENT] } else { found };
-        winners.iter().filter_map(|value| self.effective_ns(*value)).max()
-    }
-
-    /// `None` before the first acknowledged write.
-    fn lag(&mut self, sent_ns: u64, found: &[u64]) -> Option<Lag> {
-        let before = self.acknowledged.partition_point(|it| it.acknowledged_ns < sent_ns);
-        let age_ns = sent_ns - self.acknowledged[..before].last()?.acknowledged_ns;
-        // The newest first: most searches then end after one step, at a write that is known to be reflected.
-        let latest = (0..before).rev().take(WRITES_MAX);
-        let missed = match self.order {
+        let Some(&Write { key, acknowledged_ns, .. }) = self.acknowledged().last() else { return };
+        let last_read = self.reads.last().filter(|read| read.sent_ns >= acknowledged_ns);
+        let last_found = last_read.map(|read| read.values(self.found));
+        details.findings.unread_keys += u64::from(last_found.is_none());
+        match order {
             Order::Time { skew_ns } => {
-                let latest_ns = self.latest_ns(found);
-                latest.filter(|at| !may_follow(latest_ns, &self.acknowledged[*at], *skew_ns)).count()
+                let mut last_writer = LastWriter::new(self, *skew_ns);
+                if let Some(found) = last_found {
+                    last_writer.lost(found).for_each(|write| details.findings.lost.add(key, write.value));
+                }
+                self.add_lags(window_ns, details, |before, _, found| last_writer.missed(before, found));
             }
-            Order::Replacements { forward, .. } => {
-                found.clone_into(&mut self.reflected);
-                latest.filter(|at| !self.is_reflected(*at, forward)).count()
-            }
-        };
-        Some(Lag { age_ns, missed: missed as u64 })
-    }
-
-    /// Whether the acknowledged write `at`, or one that follows it, is in `reflected`. If so, the write is added there.
-    fn is_reflected(&mut self, at: usize, forward: &[(u64, u64)]) -> bool {
-        let Self { reflected, reached, .. } = self;
-        let value = self.acknowledged[at].value;
-        if reflected.contains(&value) {
-            return true;
-        }
-        reached.clear();
-        let (mut next, mut visited) = (partners(self.replaced_by[at], value), 0);
-        loop {
-            for later in next {
-                reached.push(later);
-                // A write with so many successors is old, and counts as replaced.
-                if reached.len() == STEPS_MAX || reflected.contains(&later) {
-                    reflected.push(value);
-                    return true;
+            Order::Replacements(replacements) => {
+                let mut siblings = Siblings::new(self, replacements);
+                if let Some(found) = last_found {
+                    siblings.lost(found).for_each(|write| details.findings.lost.add(key, write.value));
+                    siblings.returned(found).into_iter().for_each(|value| details.returned.add(key, value));
+                }
+                match siblings.followed() {
+                    Some(followed) => self.add_lags(window_ns, details, |before, sent_ns, found| {
+                        siblings.missed(&followed, before, sent_ns, found)
+                    }),
+                    None => details.unjudged_keys += 1,
                 }
             }
-            let Some(&later) = reached.get(visited) else { return false };
-            (next, visited) = (partners(from(forward, later), later), visited + 1);
         }
+    }
+
+    /// `missed` is given the number of writes that were acknowledged before a read, its time and its values.
+    fn add_lags(
+        &self,
+        window_ns: &Range<u64>,
+        details: &mut Details,
+        mut missed: impl FnMut(usize, u64, &[u64]) -> usize,
+    ) {
+        for read in self.reads {
+            let before = self.acknowledged().partition_point(|write| write.acknowledged_ns < read.sent_ns);
+            let Some(last) = self.writes[..before].last() else { continue };
+            let missed = missed(before, read.sent_ns, read.values(self.found)) as u64;
+            let lag = Lag { age_ns: read.sent_ns - last.acknowledged_ns, missed };
+            details.findings.staleness.add(read, lag);
+            if window_ns.contains(&read.sent_ns) {
+                details.in_window.add(read, lag);
+            }
+        }
+    }
+}
+
+impl Write {
+    /// By when it had taken effect.
+    fn effective_ns(&self) -> u64 {
+        self.acknowledged_ns.min(self.seen_ns)
     }
 }
 
@@ -337,19 +313,4 @@ impl Cases {
         self.count += 1;
         self.first.get_or_insert((key, value));
     }
-}
-
-/// Whether a write that had taken effect by `effective_ns` may have a later timestamp than `write`.
-fn may_follow(effective_ns: Option<u64>, write: &Write, skew_ns: u64) -> bool {
-    effective_ns.is_some_and(|effective_ns| effective_ns.saturating_add(skew_ns) >= write.sent_ns)
-}
-
-/// The sorted pairs without those whose first value is below `value`.
-fn from(pairs: &[(u64, u64)], value: u64) -> &[(u64, u64)] {
-    &pairs[pairs.partition_point(|(other, _)| *other < value)..]
-}
-
-/// The second values of the leading pairs whose first one is `value`.
-fn partners(pairs: &[(u64, u64)], value: u64) -> impl Iterator<Item = u64> {
-    pairs.iter().take_while(move |(other, _)| *other == value).map(|(_, partner)| *partner)
 }

@@ -6,6 +6,7 @@ mod dialects;
 mod differential;
 mod effort;
 mod eventual;
+mod eventual_oracle;
 mod failures;
 mod files;
 mod golden;

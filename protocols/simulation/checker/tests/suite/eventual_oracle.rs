@@ -1,0 +1,112 @@
+//! The check of eventually consistent histories agrees with its definition, on random histories of one busy key.
+
+use std::collections::BTreeSet;
+
+use qlab_checker::eventual::{Conflicts, History, Write};
+use qlab_checker::{ABSENT, NEVER_NS};
+use rand::{RngExt, SeedableRng};
+use rand_pcg::Pcg64;
+
+const SKEW_NS: u64 = 3;
+
+struct Drawn {
+    writes: Vec<Write>,
+    /// When each was sent, and its values. The last one follows all writes.
+    reads: Vec<(u64, Vec<u64>)>,
+    replacements: Vec<(u64, u64)>,
+}
+
+/// Writes mostly replace their neighbours, and reads mostly find recent ones.
+fn draw(seed: u64) -> Drawn {
+    let chance = &mut Pcg64::seed_from_u64(seed);
+    let (count, deletes) = (chance.random_range(1..150_u64), chance.random_ratio(1, 4));
+    let (mut writes, mut replacements) = (Vec::new(), Vec::new());
+    for number in 0..count {
+        let sent_ns = 10 * number + chance.random_range(0..10);
+        let acknowledged_ns =
+            if chance.random_ratio(1, 20) { NEVER_NS } else { sent_ns + chance.random_range(1..40) };
+        let value = if deletes && chance.random_ratio(1, 20) { ABSENT } else { number };
+        writes.push(Write { key: 0, value, sent_ns, acknowledged_ns, seen_ns: NEVER_NS });
+        for other in number.saturating_sub(3)..count.min(number + 2) {
+            if other != number && chance.random_bool(if other < number { 0.7 } else { 0.05 }) {
+                replacements.push((other, value));
+            }
+        }
+    }
+    let is_written = |value: &u64| writes.iter().any(|write| write.value == *value);
+    replacements.retain(|(earlier, _)| is_written(earlier));
+    let mut reads = Vec::new();
+    for at in (0..count).step_by(3).chain([count + 5]) {
+        let reach = if chance.random_ratio(1, 5) { 150 } else { 7 };
+        let found = (0..chance.random_range(0..4)).map(|_| at.saturating_sub(chance.random_range(0..reach)));
+        reads.push((10 * at, Vec::from_iter(BTreeSet::from_iter(found.filter(is_written)))));
+    }
+    Drawn { writes, reads, replacements }
+}
+
+impl Drawn {
+    fn deletions(&self) -> impl Iterator<Item = &Write> {
+        self.writes.iter().filter(|write| write.value == ABSENT)
+    }
+
+    /// The writes that were acknowledged before a read, and that it does not reflect.
+    fn missed(&self, has_siblings: bool, sent_ns: u64, found: &[u64]) -> u64 {
+        let before = self.writes.iter().filter(|write| write.acknowledged_ns < sent_ns);
+        if !has_siblings {
+            let is_found = |it: &&Write| found.contains(&it.value) || found.is_empty() && it.value == ABSENT;
+            let may_follow =
+                |it: &Write, write: &Write| it.acknowledged_ns.saturating_add(SKEW_NS) >= write.sent_ns;
+            let is_missed =
+                |write: &&Write| !self.writes.iter().filter(is_found).any(|it| may_follow(it, write));
+            return before.filter(is_missed).count() as u64;
+        }
+        let mut next = Vec::from_iter(found.iter().copied().chain(self.deletions().map(|_| ABSENT)));
+        let mut reflected = BTreeSet::new();
+        while let Some(value) = next.pop() {
+            if reflected.insert(value) {
+                next.extend(self.replacements.iter().filter(|pair| pair.1 == value).map(|pair| pair.0));
+            }
+        }
+        before.filter(|write| !reflected.contains(&write.value)).count() as u64
+    }
+
+    /// Whether a deletion has removed the value, and all were acknowledged before this time.
+    fn is_deleted(&self, value: u64, time_ns: u64) -> bool {
+        self.replacements.contains(&(value, ABSENT))
+            && self.deletions().all(|it| it.acknowledged_ns < time_ns)
+    }
+
+    fn is_replaced(&self, value: u64) -> bool {
+        let mut puts = self.writes.iter().filter(|it| it.value != ABSENT && it.acknowledged_ns != NEVER_NS);
+        puts.any(|put| self.replacements.contains(&(value, put.value))) || self.is_deleted(value, NEVER_NS)
+    }
+}
+
+#[test]
+fn stale_reads_lost_writes_and_returned_values_are_those_of_the_definition() {
+    let (mut all_stale, mut all_reads) = (0, 0);
+    for (seed, has_siblings) in (0..200).flat_map(|seed| [(seed, false), (seed, true)]) {
+        let (drawn, mut history) = (draw(seed), History::default());
+        drawn.writes.iter().for_each(|write| history.write(*write));
+        let (mut stale, mut missed) = (0, 0);
+        for (sent_ns, found) in &drawn.reads {
+            history.read(0, *sent_ns, found.iter().copied());
+            let misses_deletion =
+                has_siblings && found.iter().any(|value| drawn.is_deleted(*value, *sent_ns));
+            let count = drawn.missed(has_siblings, *sent_ns, found) + u64::from(misses_deletion);
+            (stale, missed) = (stale + u64::from(count > 0), missed + count);
+        }
+        let (last_ns, last) = drawn.reads.last().unwrap();
+        let returned = last.iter().filter(|value| has_siblings && drawn.is_replaced(**value)).count() as u64;
+        let lost = drawn.missed(has_siblings, *last_ns, last) + returned;
+        let conflicts = match has_siblings {
+            true => Conflicts::Siblings { replacements: drawn.replacements },
+            false => Conflicts::LastWriterWins { skew_ns: SKEW_NS },
+        };
+        let findings = history.check(&conflicts);
+        let found = (findings.staleness.stale, findings.staleness.missed, findings.lost.count);
+        assert_eq!(found, (stale, missed, lost), "seed {seed}, siblings: {has_siblings}");
+        (all_stale, all_reads) = (all_stale + stale, all_reads + findings.staleness.reads);
+    }
+    assert!((all_reads / 10..all_reads * 19 / 20).contains(&all_stale), "{all_stale} of {all_reads}");
+}
