@@ -30,6 +30,9 @@
 //! 5. If a read quorum holds no tag, no write of the key had been acknowledged when the read began. The key is absent.
 //! 6. Messages may be lost, delayed or duplicated: unanswered requests are sent again, round numbers are never reused, and
 //!    stores are idempotent by tag.
+//! 7. A coordinator remembers a large version once an operation has ended with it, so a write quorum holds it or a higher one. While
+//!    that is its own version, a read asks only for tags. A replica reports at least its durable tag. If no tag of a read quorum is
+//!    higher, the read meets both conditions of point 3 and returns that version. Otherwise it begins again, and asks for versions.
 //!
 //! # Retries
 //!
@@ -63,7 +66,8 @@
 //!
 //! A write costs two round trips and one sync; a stable leader needs one round trip and one sync. A read without contention costs
 //! one round trip and no sync, and relies on no leader and no clock. With majority quorums, a slow or failed minority interrupts
-//! nothing, because there is no leader to elect. A value crosses the network once for each replica that is asked.
+//! nothing, because there is no leader to elect. A read fetches a value from each replica. From 4 KiB on, a
+//! coordinator does so only once after each write, and then compares tags. If it meets a new write, that costs a further round trip.
 //!
 //! Deleted keys keep their tags for ever, in memory and on disk, because another replica may still hold an older value. A restart
 //! of a replica expires its sessions. A replica remembers at most [`SESSIONS_MAX`](qlab_kernel::limits::SESSIONS_MAX) sessions,
@@ -94,7 +98,7 @@ pub use tag::{Tag, Version};
 
 use crate::quorums::Quorums;
 use operation::Operation;
-use qlab_parts::internal::{AHEAD, Rounds, Scratch, next_group};
+use qlab_parts::internal::{AHEAD, HashMap, Rounds, Scratch, ShortKey, next_group};
 use qlab_parts::rewriting::Rewriting;
 use qlab_parts::{Alarms, Coordinator, Incarnation, Outbox, OwnSessions};
 use registers::Registers;
@@ -108,6 +112,8 @@ pub struct Abd {
     incarnation: Incarnation,
 
     registers: Registers,
+    /// For large values, the tag of the last one that a write quorum is known to hold. Never iterated.
+    settled: HashMap<ShortKey, Tag>,
     /// Every journal record up to this one is durable.
     durable: Lsn,
     /// Answers of this replica to its own coordinator, each with the record that must be durable first.

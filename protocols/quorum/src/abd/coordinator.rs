@@ -1,12 +1,18 @@
 //! The coordinator: the two phases of a write, the one or two of a read (Lynch, Shvartsman 1997, §4).
 
-use qlab_kernel::{Effects, NodeId, NodeSet, Time, mutant};
+use bytes::Bytes;
+use qlab_kernel::knob::Knob;
+use qlab_kernel::{Effects, Lsn, NodeId, NodeSet, Time, mutant};
+use qlab_parts::internal::ShortKey;
 use qlab_parts::own_sessions::Client;
 
 use super::Abd;
 use super::message::Step;
 use super::operation::{CommandKind, Operation, Phase};
 use super::tag::{Tag, Version};
+
+/// Smaller values cost less than the round trip that a comparison of tags may add.
+const COMPARED_BYTES_MIN: Knob = Knob { usual: 4 << 10, tiny: 1 };
 
 impl Abd {
     /// First phase of a write.
@@ -37,7 +43,9 @@ impl Abd {
         effects: &mut Effects<Self>,
     ) {
         let Some(operation) = self.operations.get_mut(asked) else { return };
-        let Phase::AskingTag { value, answered, highest } = &mut operation.phase else { return };
+        let Phase::AskingTag { value, answered, highest } = &mut operation.phase else {
+            return self.compare_tag(now, from, asked, tag, effects);
+        };
         answered.insert(from);
         *highest = tag.max(*highest);
         if answered.len() < self.quorums.read {
@@ -54,7 +62,43 @@ impl Abd {
     /// First phase of a read.
     pub(super) fn begin_read(&mut self, now: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
         let key = self.scratch.copy(key);
-        let (own, lsn) = self.held(&key);
+        let held = self.held(&key);
+        let own = &held.0;
+        if own.value_bytes() < COMPARED_BYTES_MIN.get() || self.settled.get(&key[..]) != Some(&own.tag) {
+            return self.ask_for_versions(now, client, key, held, effects);
+        }
+        let (tag, phase) = (own.tag, Phase::Comparing { settled: held.0, answered: NodeSet::EMPTY });
+        let round = self.begin(now, Operation { client, key, kind: CommandKind::Get, phase });
+        self.compare_tag(now, self.seat.me, round, tag, effects);
+    }
+
+    /// **When a read fetches no value**: see point 7.
+    fn compare_tag(&mut self, now: Time, from: NodeId, asked: u64, tag: Tag, effects: &mut Effects<Self>) {
+        let Some(Operation { client, key, phase: Phase::Comparing { settled, answered }, .. }) =
+            self.operations.get_mut(asked)
+        else {
+            return;
+        };
+        answered.insert(from);
+        if tag > settled.tag {
+            let (client, key) = (*client, key.clone());
+            self.operations.remove(asked);
+            let held = self.held(&key);
+            self.ask_for_versions(now, client, key, held, effects);
+        } else if answered.len() >= self.quorums.read {
+            let version = std::mem::take(settled);
+            self.conclude(asked, version, effects);
+        }
+    }
+
+    fn ask_for_versions(
+        &mut self,
+        now: Time,
+        client: Client,
+        key: Bytes,
+        (own, lsn): (Version, Lsn),
+        effects: &mut Effects<Self>,
+    ) {
         let phase =
             Phase::Asking { answered: NodeSet::EMPTY, highest: Version::default(), holders: NodeSet::EMPTY };
         let round = self.begin(now, Operation { client, key, kind: CommandKind::Get, phase });
@@ -141,6 +185,10 @@ impl Abd {
         let Some(operation) = self.operations.remove(round) else { return };
         let (session, sequence) = operation.client;
         self.sessions.complete(operation.client);
+        if version.value_bytes() >= COMPARED_BYTES_MIN.get() {
+            let settled = self.settled.entry(ShortKey::from_slice(&operation.key)).or_default();
+            *settled = version.tag.max(*settled);
+        }
         // Early: a write quorum holds the version durably, or the read found no version. This replica's own disk does not matter.
         effects.reply_early(session, sequence, operation.kind.answer(version));
     }
@@ -158,7 +206,7 @@ impl Abd {
     fn ask(&mut self, round: u64, peers: NodeSet) {
         let Some(Operation { key, phase, .. }) = self.operations.get(round) else { return };
         let step = || match phase {
-            Phase::AskingTag { .. } => Step::AskTag { round, key: key.clone() },
+            Phase::AskingTag { .. } | Phase::Comparing { .. } => Step::AskTag { round, key: key.clone() },
             Phase::Asking { .. } => Step::Ask { round, key: key.clone() },
             Phase::Storing { version, .. } => {
                 Step::Store { round, key: key.clone(), version: version.clone() }

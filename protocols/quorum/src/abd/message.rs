@@ -13,7 +13,7 @@ pub type Message = Steps<Step>;
 /// A request or an answer. `round` identifies the request and is unique per coordinator, across restarts; an answer repeats it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// First phase of a write: asks for the tag of a register.
+    /// First phase of a write, or of a read of a large value: asks for the tag of a register.
     AskTag {
         /// Identifies the request.
         round: u64,

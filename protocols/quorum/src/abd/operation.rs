@@ -29,6 +29,8 @@ pub(crate) enum Phase {
     AskingTag { value: Option<Bytes>, answered: NodeSet, highest: Tag },
     /// First phase of a read: `highest` is the latest version reported so far, and `holders` are the replicas that hold it.
     Asking { answered: NodeSet, highest: Version, holders: NodeSet },
+    /// First phase of a read whose coordinator has a settled version: no tag reported so far is higher.
+    Comparing { settled: Version, answered: NodeSet },
     /// Second phase: the replicas in `stored` hold the version or a later one.
     Storing { version: Version, stored: NodeSet },
 }
@@ -37,7 +39,9 @@ impl Phase {
     /// Replicas that need not be asked again in this phase.
     pub(crate) const fn answered(&self) -> NodeSet {
         match self {
-            Self::AskingTag { answered, .. } | Self::Asking { answered, .. } => *answered,
+            Self::AskingTag { answered, .. }
+            | Self::Asking { answered, .. }
+            | Self::Comparing { answered, .. } => *answered,
             Self::Storing { stored, .. } => *stored,
         }
     }

@@ -42,6 +42,7 @@ pub(crate) fn recover(
         quorums: config.quorums(seat.members.len()),
         incarnation,
         registers,
+        settled: Default::default(),
         durable: effects.last(),
         own: VecDeque::new(),
         outbox: Outbox::new(seat.peers()),

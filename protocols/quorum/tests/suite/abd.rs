@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use std::cell::Cell;
+use std::rc::Rc;
+
 use bytes::Bytes;
 use qlab_kernel::command::{ABSENT, DELETED, FOUND, STORED};
 use qlab_kernel::path::Path;
@@ -49,6 +52,28 @@ fn a_read_without_contention_takes_one_round_trip_and_no_sync() {
     assert_eq!(cluster.members[1].counter("round_trips") - before, 1);
     assert_eq!(cluster.members[1].counter("write_backs"), 0);
     assert_eq!(cluster.delivered - delivered, 4, "a read takes two requests and two answers");
+}
+
+#[test]
+fn a_large_value_is_fetched_once_after_each_write() {
+    let (mut cluster, fetched) = (cluster(), Rc::new(Cell::new(0)));
+    let counted = Rc::clone(&fetched);
+    cluster.network = Box::new(move |_, _, message: Message| {
+        let told = message.steps.iter().filter(|step| matches!(step, Step::Told { .. }));
+        counted.set(counted.get() + told.count());
+        Some(message)
+    });
+    let read = |cluster: &mut Cluster, sequence, value| {
+        assert_eq!(ask(cluster, 1, (8, sequence), GET), found(value));
+        fetched.take()
+    };
+    write(&mut cluster, 0, 6, &[1; 4096]);
+    assert_eq!([1, 2, 3].map(|sequence| read(&mut cluster, sequence, &[1; 4096])), [2, 0, 0]);
+    // The reader misses the next write.
+    cluster.disconnected.insert(NodeId(1));
+    write(&mut cluster, 0, 7, &[2; 4096]);
+    cluster.disconnected.remove(NodeId(1));
+    assert_eq!([4, 5].map(|sequence| read(&mut cluster, sequence, &[2; 4096])), [2, 0]);
 }
 
 #[test]
