@@ -75,6 +75,10 @@ pub trait Laws<P: Protocol> {
     /// Checks a burst, before its output leaves the process.
     fn after_burst(&mut self, burst: &ObservedBurst<'_, P>) -> Verdict;
 
+    /// The next burst takes this message.
+    #[doc(hidden)]
+    fn received(&mut self, _from: NodeId, _message: &P::Message) {}
+
     /// A process's disk holds every record up to `durable`.
     fn synced(&mut self, _process: usize, _durable: Lsn) -> Verdict {
         Ok(())

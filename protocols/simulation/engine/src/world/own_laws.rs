@@ -15,6 +15,10 @@ impl<P: Protocol, L: Laws<P>> Laws<P> for Option<L> {
         self.as_mut().map_or(Ok(()), |laws| laws.after_burst(burst))
     }
 
+    fn received(&mut self, from: NodeId, message: &P::Message) {
+        self.iter_mut().for_each(|laws| laws.received(from, message));
+    }
+
     fn synced(&mut self, process: usize, durable: Lsn) -> Verdict {
         self.as_mut().map_or(Ok(()), |laws| laws.synced(process, durable))
     }

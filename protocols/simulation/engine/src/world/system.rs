@@ -117,6 +117,11 @@ impl<S: Subject> System for Typed<'_, S> {
         self.output.clear();
         let (running, inputs) = (replica.typed_mut::<S>(), inputs.map(typed_input));
         let Some(byzantine) = &mut self.behaviours[process] else {
+            let inputs = inputs.inspect(|input| {
+                if let Input::Message { from, message } = input {
+                    self.laws.received(*from, message);
+                }
+            });
             return running.burst(clocks, inputs, |_| {}, &mut self.output);
         };
         let received: Vec<_> = inputs.filter_map(|input| byzantine.receive(input)).collect();
