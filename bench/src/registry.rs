@@ -80,6 +80,11 @@ impl Registry {
         (self.hooks(name)?.awaited_peers)(options, replicas).ok()
     }
 
+    /// `None` for an unknown system or invalid options.
+    pub(crate) fn value_bytes_max(&self, name: &str, options: &Options, replicas: usize) -> Option<usize> {
+        (self.hooks(name)?.value_bytes_max)(options, replicas).ok()
+    }
+
     /// `None` for an unknown system or options that cannot be read.
     pub(crate) fn variant(&self, name: &str, options: &Options) -> Option<Variant> {
         (self.hooks(name)?.variant)(options).ok()

@@ -9,6 +9,7 @@ use qlab_report::numbers::{bytes, count};
 use qlab_system::Keys;
 
 use super::{Load, Point};
+use crate::registry::Registry;
 
 /// Most connections to a system with a log. Each has a session, and a quarter of the table is left for those that clients have given up.
 pub(super) const CONNECTIONS_MAX: u32 = SESSIONS_CEILING as u32 / 4 * 3;
@@ -57,6 +58,16 @@ impl Point {
     /// Whether the state fits into a store and the load into the windows.
     pub(super) fn check_size(&self) -> Result<(), String> {
         let values = format!("values of {}", bytes(self.values.largest().into()));
+        let (name, replicas) = (self.system.name(), self.replicas as usize);
+        if let Some(bytes_max) = Registry::installed().value_bytes_max(name, &self.options(), replicas)
+            && self.values.largest() as usize > bytes_max
+        {
+            return Err(format!(
+                "value_bytes is {}, but {name} with {replicas} replicas stores at most {bytes_max}: \
+                 use smaller values or fewer replicas",
+                self.values.largest()
+            ));
+        }
         let store_bytes_max = STORE_BYTES_MAX as u64 * u64::from(self.groups);
         if self.has_store() && self.state_bytes() > store_bytes_max {
             return Err(format!(
@@ -136,6 +147,15 @@ mod tests {
         assert!(point("keys = 1000\nvalue_bytes = 131072").is_ok());
         let fresh = "keys = 100000\nvalue_bytes = 131072\nkey_distribution = \"fresh\"";
         assert_eq!(point(fresh).unwrap().needed_bytes(), 0, "nothing is written before the load");
+    }
+
+    #[test]
+    fn a_value_is_refused_if_a_sibling_of_each_replica_would_not_fit_beside_it() {
+        let with = |more: &str| point(&format!("system = 'dynamo'\nkeys = 10\nvalue_bytes = 131072\n{more}"));
+        assert!(with("replicas = 7").is_ok());
+        assert!(with("replicas = 9\ndynamo.conflicts = 'last-writer-wins'").is_ok());
+        let refusal = with("replicas = 9").unwrap_err();
+        assert!(refusal.contains("dynamo with 9 replicas stores at most 101944"), "{refusal}");
     }
 
     #[test]

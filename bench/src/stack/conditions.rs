@@ -12,6 +12,7 @@ use super::experiment::Experiment;
 use super::machine::{LARGE_BYTES, Machine, pick};
 use super::numbers::{percent, seconds};
 use crate::plan::{Draft, Placement, Plan, Point, ROUND_TRIP_MIN, System};
+use crate::registry::Registry;
 
 /// The sites of distant clusters. Their longest round trips are about 25, 75 and 140 ms.
 const NEAR: &str = "ireland+london+frankfurt";
@@ -106,11 +107,13 @@ fn stretch(point: &Point) -> f64 {
 /// Every system gets the same workload from a seed, as far as it can take it. Large clusters, large
 /// values and many connections are rare, because they take long to simulate.
 fn draw_cell(system: System, chance: &mut Pcg64) -> String {
-    let value_bytes =
+    let value_bytes: u32 =
         16 << pick(&[0, 0, 0, 1, 1, 2, 2, 3, 3, 4, 4, 4, 5, 5, 6, 6, 7, 8, 9, 10, 11, 12, 13], chance);
     let is_larger = chance.random_ratio(1, if value_bytes < LARGE_BYTES { 3 } else { 10 });
     let size = if is_larger { pick(&[4, 4, 4, 5, 5, 5, 5, 5, 6, 7, 7, 8, 9], chance) } else { 3 };
     let replicas = nearest_size(system, size);
+    let bytes_max = Registry::installed().value_bytes_max(system.name(), &Options::new(), replicas as usize);
+    let value_bytes = bytes_max.map_or(value_bytes, |bytes_max| value_bytes.min(bytes_max as u32));
     let has_many = chance.random_ratio(1, 24);
     let connections = pick(if has_many { &[32, 32, 64, 64, 128, 512] } else { &[1, 1, 2, 4, 8, 16] }, chance);
     let connections = connections.min(HANDSHAKES_MAX / replicas);
@@ -163,7 +166,6 @@ mod tests {
     use qlab_system::Keys;
 
     use super::*;
-    use crate::registry::Registry;
 
     #[test]
     fn every_store_can_take_the_conditions_of_its_seeds() {

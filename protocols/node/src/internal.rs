@@ -10,6 +10,8 @@ use crate::{options, with_system};
 pub struct Hooks {
     /// [`System::awaited_peers`] with these options, for this many replicas.
     pub awaited_peers: fn(&Options, usize) -> Result<usize, OptionsError>,
+    /// The same for [`System::value_bytes_max`].
+    pub value_bytes_max: fn(&Options, usize) -> Result<usize, OptionsError>,
     /// The variant that these options choose.
     pub variant: fn(&Options) -> Result<Variant, OptionsError>,
 }
@@ -31,6 +33,9 @@ impl Hooks {
         Self {
             awaited_peers: |options, replicas| {
                 Ok(S::awaited_peers(&options::configure::<S>(options, replicas)?, replicas))
+            },
+            value_bytes_max: |options, replicas| {
+                Ok(S::value_bytes_max(&options::configure::<S>(options, replicas)?, replicas))
             },
             variant: |options| {
                 let config = options::read::<S>(options)?;

@@ -143,6 +143,8 @@ use store::Store;
 
 /// Maximum size of all siblings of a key in bytes: a state must fit into a frame and a record. Each coordinator may fill an equal share.
 pub const SIBLINGS_BYTES_MAX: usize = 768 << 10;
+/// The same for values that replace all others at their coordinators. These leave out the dots of many siblings.
+const LONE_VALUES_BYTES_MAX: usize = 896 << 10;
 
 /// A Dynamo replica: home of some key ranges, stand-in for the others, and coordinator of the requests that it receives.
 #[derive(Clone, Debug)]

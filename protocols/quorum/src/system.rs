@@ -61,6 +61,10 @@ impl System for Dynamo {
         quorums.read.max(quorums.write) - 1
     }
 
+    fn value_bytes_max(config: &Self::Config, replicas: usize) -> usize {
+        config.value_bytes_max(replicas)
+    }
+
     fn eventual(config: &Self::Config, replicas: usize) -> Option<Eventual> {
         let (Guarantee { name, may_lose }, copies) = (config.guarantee(replicas), config.copies(replicas));
         Some(Eventual {

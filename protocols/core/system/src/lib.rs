@@ -16,6 +16,7 @@ pub mod formulas;
 
 use std::time::Duration;
 
+use qlab_kernel::command::VALUE_BYTES_MAX;
 use qlab_kernel::eventual::Version;
 use qlab_kernel::{Protocol, Seat};
 use qlab_keys::{Authentication, Keyring};
@@ -85,6 +86,12 @@ pub trait System: Protocol<Config: Configuration> {
     /// Most peers that a replica waits for before it answers. Only a system whose options choose its quorums needs more than its formula.
     fn awaited_peers(_config: &Self::Config, replicas: usize) -> usize {
         (Self::FORMULAS.awaited_peers)(&Self::ABOUT, replicas)
+    }
+
+    /// The largest value that it stores with so many replicas.
+    #[doc(hidden)]
+    fn value_bytes_max(_config: &Self::Config, _replicas: usize) -> usize {
+        VALUE_BYTES_MAX
     }
 
     /// What a store that is not linearizable promises with this configuration; `None` for all other systems.

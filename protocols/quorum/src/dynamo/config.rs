@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use qlab_kernel::command::VALUE_BYTES_MAX;
 use qlab_parts::config::{TIMEOUTS, in_range, millis};
 use qlab_parts::{ConfigError, Configuration, Limits};
 use serde::Deserialize;
@@ -103,6 +104,14 @@ impl Default for Config {
 const GRACE_MAX: Duration = Duration::from_secs(10 * 24 * 3600);
 
 impl Config {
+    /// The largest value in a cluster of this size. Each replica may write a sibling of it at the same time.
+    pub(crate) fn value_bytes_max(&self, replicas: usize) -> usize {
+        match self.conflicts {
+            Conflicts::Siblings => VALUE_BYTES_MAX.min(super::LONE_VALUES_BYTES_MAX / replicas),
+            Conflicts::LastWriterWins => VALUE_BYTES_MAX,
+        }
+    }
+
     /// N in a cluster of `replicas` replicas.
     #[must_use]
     pub fn copies(&self, replicas: usize) -> usize {

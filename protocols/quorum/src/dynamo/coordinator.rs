@@ -54,7 +54,9 @@ impl Dynamo {
         let Some(operation) = self.operations.get_mut(round) else { return };
         match &mut operation.task {
             Task::Read(read) => {
-                read.add_report(from, Digest::of(&operation.key, state), state);
+                let is_absent = state.context().is_empty();
+                let digest = if is_absent { Digest::default() } else { Digest::of(&operation.key, state) };
+                read.add_report(from, digest, state);
                 self.progress_read(now, round, effects);
             }
             Task::Learn(_) => self.continue_write(now, round, state, effects),

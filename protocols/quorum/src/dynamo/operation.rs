@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use qlab_causality::dotted::Context;
-use qlab_kernel::{NodeId, NodeSet, Outcome, Sequence, SessionId};
+use qlab_kernel::{NodeId, NodeSet, Outcome, Sequence, SessionId, Time};
 
 use super::content::State;
 use super::digest::Digest;
@@ -72,11 +72,12 @@ pub(crate) struct Read {
     /// The join of all reported states; `None` while there are no `others`.
     joined: Option<State>,
     pub(crate) asked: NodeSet,
+    pub(crate) began_at: Time,
 }
 
 impl Read {
-    pub(crate) const fn new(base: State, known: Digest, asked: NodeSet) -> Self {
-        Self { base, known, same: NodeSet::EMPTY, others: Vec::new(), joined: None, asked }
+    pub(crate) const fn new(base: State, known: Digest, asked: NodeSet, began_at: Time) -> Self {
+        Self { base, known, same: NodeSet::EMPTY, others: Vec::new(), joined: None, asked, began_at }
     }
 
     pub(crate) fn answered(&self) -> NodeSet {

@@ -7,7 +7,7 @@ use qlab_kernel::{Effects, NodeSet, ReplyBody, Time};
 use qlab_parts::internal::{AHEAD, Scratch, ShortKey};
 use qlab_parts::own_sessions::Client;
 
-use super::content::{Content, State};
+use super::content::{Content, State, is_tombstone};
 use super::coordinator::counted;
 use super::digest::Digest;
 use super::message::Step;
@@ -61,7 +61,7 @@ impl Dynamo {
         let key = self.scratch.copy(key);
         let (me, homes) = (self.seat.me, self.homes_of(&key));
         let (base, known, lsn) = self.held(&key);
-        let read = Read::new(base, known, asked);
+        let read = Read::new(base, known, asked, now);
         let has_state = homes.contains(me) || self.store.get(&key).is_some();
         let round = self.begin(now, Operation { key: key.clone(), homes, client, task: Task::Read(read) });
         for peer in asked.without(me).iter() {
@@ -143,17 +143,26 @@ impl Dynamo {
     }
 
     /// Read repair (§5): sends the joined state to the homes that reported a different one.
+    ///
+    /// What an old read has found may have been deleted and forgotten since. And a home that holds nothing needs no
+    /// tombstone: it may have removed it, and would keep it for another grace period.
     pub(super) fn end_read(&mut self, now: Time, round: u64, effects: &mut Effects<Self>) {
         let Some(Operation { key, homes, task: Task::Read(mut read), .. }) = self.operations.remove(round)
         else {
             return;
         };
-        if read.is_unanimous() || !self.config.read_repair {
+        let is_old = now.since(read.began_at) > self.config.tombstone_grace / 4;
+        if read.is_unanimous() || !self.config.read_repair || is_old {
             return;
         }
         let joined = Digest::of(&key, read.joined());
-        let behind = read.reports().filter(|(node, digest)| homes.contains(*node) && *digest != joined);
-        let behind: NodeSet = behind.map(|(node, _)| node).collect();
+        let is_deleted = is_tombstone(read.joined());
+        let mut behind = NodeSet::EMPTY;
+        for (node, digest) in read.reports() {
+            if homes.contains(node) && digest != joined && !(is_deleted && digest == Digest::default()) {
+                behind.insert(node);
+            }
+        }
         if behind.contains(self.seat.me) {
             self.counts.repairs += 1;
             self.absorb(now, &key, read.joined().clone(), effects);

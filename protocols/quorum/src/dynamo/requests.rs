@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use qlab_causality::context::Put;
-use qlab_kernel::command::{DELETED, KEY_BYTES_MAX, STORED, TOO_LARGE, VALUE_BYTES_MAX};
+use qlab_kernel::command::{DELETED, KEY_BYTES_MAX, STORED, TOO_LARGE};
 use qlab_kernel::{Command, Effects, Outcome, SessionId, Time};
 use qlab_parts::coordinator::ClientWrite;
 use qlab_parts::own_sessions::Client;
@@ -65,7 +65,7 @@ impl Dynamo {
             return Err(malformed());
         }
         let value_bytes = update.value.as_ref().map_or(0, Bytes::len);
-        if key.len() > KEY_BYTES_MAX || value_bytes > VALUE_BYTES_MAX {
+        if key.len() > KEY_BYTES_MAX || value_bytes > self.config.value_bytes_max(self.seat.members.len()) {
             return Err(Outcome::of(TOO_LARGE));
         }
         let outcome = Outcome::of(if update.value.is_some() { STORED } else { DELETED });

@@ -34,7 +34,7 @@ impl Dynamo {
         let (count, unread_bytes) =
             unread.fold((0, 0), |(count, sum), (_, content)| (count + 1, sum + content.value_bytes()));
         let is_full = count >= SIBLINGS_KNOB.get()
-            || unread_bytes + value_bytes > SIBLINGS_BYTES_MAX / self.seat.members.len();
+            || count > 0 && unread_bytes + value_bytes > SIBLINGS_BYTES_MAX / self.seat.members.len();
         if is_full { Err(Outcome::of(FULL)) } else { Ok(*outcome) }
     }
 
