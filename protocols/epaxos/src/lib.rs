@@ -31,7 +31,7 @@
 //!
 //! | part | in the source | here | module |
 //! |---|---|---|---|
-//! | instance | one command | a batch of writes; one conflict sends all of them on the slow path | `proposing` |
+//! | instance | one command | a batch of writes; one conflict sends all of them on the slow path, so contended keys go apart | `proposing` |
 //! | dependencies | a set | a prefix of each owner's instances, which contains that set | `ids` |
 //! | execution | components of the whole graph, which can grow without end | components among each owner's next write of a key | `execution` |
 //! | reads | commands like all others | one round trip that collects dependencies and stores nothing; no write depends on a read | `reads` |

@@ -16,27 +16,35 @@
 //! keys at the peers that it reaches, become a no-op, and return in the next instance. The connections need not overlap, because peers with
 //! slow syncs are silent in turns. A start counts as a connection to all. Safety does not depend on when an owner proposes.
 //!
+//! One conflict sends a whole instance on the slow path. So writes of keys that another owner is writing get instances of their
+//! own, while the window has some to spare. No argument depends on which writes share an instance.
+//!
 //! Without syncs, a power failure can lose a reservation, and safety with it. The owner still skips the numbers that it knows to be used, so
 //! that it keeps running and the clients' history shows the loss.
 
 use std::collections::BTreeSet;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Batch, Lsn, mutant};
 use qlab_parts::own_sessions::Client;
 
 use crate::attempt::{Attempt, Stage};
 use crate::ids::{Ballot, Id};
 use crate::record::{Change, Proposal, Record};
-use crate::requests::{Queue, items};
+use crate::requests::{Queue, items, parse_write};
 use crate::step::{Question, Step};
 use crate::{EPaxos, Effects};
 
 /// Spare numbers of an idle owner, if its window is that large.
 const SPARE_NUMBERS_MIN: usize = 16;
+/// The room in the window from which contended keys get their own instances. With less, batching matters more.
+const SPARE_INSTANCES_MIN: Knob = Knob { usual: 8, tiny: 1 };
 
 #[derive(Debug, Default)]
 pub(crate) struct Proposing {
-    pub(crate) queue: Queue,
+    queue: Queue,
+    /// Writes that will probably conflict.
+    contended: Queue,
     /// The instances of this incarnation that fill the window.
     pub(crate) uncommitted: BTreeSet<Id>,
     /// The number of the last own instance.
@@ -47,7 +55,26 @@ pub(crate) struct Proposing {
     usable: u64,
 }
 
+impl Proposing {
+    fn batches(&self) -> usize {
+        self.queue.batches() + self.contended.batches()
+    }
+}
+
 impl EPaxos {
+    pub(crate) fn queue_write(&mut self, client: Client, write: &[u8]) {
+        let taken = self.proposing.uncommitted.len() + self.proposing.batches();
+        let is_apart =
+            taken + SPARE_INSTANCES_MIN.get() < self.config.window_instances && self.is_contended(write);
+        let queue = if is_apart { &mut self.proposing.contended } else { &mut self.proposing.queue };
+        queue.push(client, write, self.config.batch_bytes);
+    }
+
+    fn is_contended(&self, write: &[u8]) -> bool {
+        let register = parse_write(write).ok().and_then(|command| self.store.registers.find(command.key()));
+        register.is_some_and(|register| register.queues().any(|queue| queue[0].owner() != self.seat.me))
+    }
+
     /// Gives up the numbers that earlier incarnations have reserved.
     pub(crate) fn abandon_reservation(&mut self) {
         mutant!(REUSED_NUMBER, { self.proposing.reserved = self.instances.named.end(self.seat.me) });
@@ -58,13 +85,15 @@ impl EPaxos {
     }
 
     pub(crate) fn propose(&mut self, effects: &mut Effects) {
-        while !self.proposing.queue.is_empty()
+        while self.proposing.batches() > 0
             && self.proposing.uncommitted.len() < self.config.window_instances
             && self.peers.recently_connected().len() + 1 >= self.quorums.slow
             && !self.is_full()
             && let Some(id) = self.next_id(effects)
         {
-            let (writes, clients) = self.proposing.queue.pop();
+            let Proposing { queue, contended, .. } = &mut self.proposing;
+            // That starves no write: `contended` grows only while the window has room for both queues.
+            let (writes, clients) = if contended.is_empty() { queue.pop() } else { contended.pop() };
             self.submit(id, writes, clients, effects);
         }
     }
@@ -73,7 +102,7 @@ impl EPaxos {
     fn next_id(&mut self, effects: &mut Effects) -> Option<Id> {
         let own = &mut self.proposing;
         own.last = own.last.max(self.instances.named.end(self.seat.me));
-        let demand = SPARE_NUMBERS_MIN.max(own.uncommitted.len() + own.queue.batches());
+        let demand = SPARE_NUMBERS_MIN.max(own.uncommitted.len() + own.batches());
         let (next, spare) = (own.last + 1, self.config.window_instances.min(demand) as u64);
         if own.record <= self.journal.durable {
             own.usable = own.reserved;

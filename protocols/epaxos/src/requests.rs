@@ -88,7 +88,7 @@ impl Coordinator for EPaxos {
         // The outcome is unknown until the execution replaces it.
         let outcome = parse_write(write.command).map(|_| Outcome::of(Outcome::EXPIRED));
         if self.sessions.admit(write, outcome, effects) {
-            self.proposing.queue.push(write.client, write.command, self.config.batch_bytes);
+            self.queue_write(write.client, write.command);
         }
     }
 
