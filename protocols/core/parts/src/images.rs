@@ -1,7 +1,8 @@
 //! Snapshots on their way to the journal: when to take the next one, how fast to write it, and which records to release then.
 //!
 //! A replica writes at most one byte of a snapshot for each byte of its log, whatever the size of its state. It takes a snapshot
-//! when the log has grown by the length of the last one, and writes it piece by piece as the log grows further. Only one snapshot
+//! when the log has grown by four times the length of the last one, and writes it piece by piece as the log grows further. A
+//! restart must read that log, so for a large state the factor falls to one. Only one snapshot
 //! is written at a time. A peer's snapshot that arrives replaces a local one that is not complete.
 //!
 //! A snapshot shares the memory of the state. PBFT and Jolteon also keep their last stable checkpoint in memory.
@@ -14,6 +15,10 @@ use crate::snapshot::{Assembly, Chunk};
 use qlab_kernel::knob::Knob;
 use qlab_kernel::{Commit, Effects, Event, Image, Index, Lsn, Protocol, Seat};
 
+/// The log between two snapshots, in lengths of the last one. With one, snapshots double the journal's bytes.
+const LOG_PER_IMAGE: u64 = 4;
+/// That holds up to so many times the configured minimum of the log.
+const LOG_PER_MINIMUM: u64 = 8;
 /// Groups of sections that are freed at a time for each waiting image. The longer the queue, the faster it empties.
 const FREED_GROUPS: Knob = Knob { usual: 32, tiny: 1 };
 /// Pieces of an image that are freed for each piece written. More than one, to catch up after the image was shared.
@@ -144,7 +149,9 @@ impl Images {
             // The snapshot being received is obsolete, whether the rest of it arrives or not.
             self.phase = Phase::Idle;
         }
-        let due_bytes = log_bytes_min.max(self.bytes);
+        let due_bytes = (LOG_PER_IMAGE * self.bytes)
+            .clamp(log_bytes_min, log_bytes_min.saturating_mul(LOG_PER_MINIMUM))
+            .max(self.bytes);
         let is_idle = matches!(self.phase, Phase::Idle) && self.unreleased.is_none();
         let is_due = is_idle && self.log_bytes >= due_bytes;
         let asks = self.request.is_none() && (is_due || peer_needs_one);
