@@ -102,6 +102,8 @@ pub(crate) struct Connection {
     pub(crate) paced_at: Option<Instant>,
     /// When its last datagram arrived.
     pub(crate) heard_at: Instant,
+    /// The size of its datagrams when that was last looked at.
+    pub(crate) mtu_bytes: u16,
     plane: Plane,
     /// Whether it has ever carried a datagram beside its streams.
     sends_datagrams: bool,
@@ -158,6 +160,7 @@ impl Violation {
 impl Connection {
     pub(crate) fn new(quic: quinn_proto::Connection, now: Instant) -> Self {
         Self {
+            mtu_bytes: quic.current_mtu(),
             quic,
             handshake_until: Some(now + HANDSHAKE_DEADLINE),
             is_closed: false,

@@ -22,6 +22,7 @@ use qlab_os::model::{self, Work};
 use quinn_proto::crypto::rustls::QuicServerConfig;
 use quinn_proto::{
     ConnectError, ConnectionError, ConnectionHandle, DatagramEvent, Event, Incoming, StreamEvent,
+    TransportConfig,
 };
 
 use crate::admission::Admission;
@@ -30,9 +31,10 @@ use crate::connection::{CloseReason, Connection, Room};
 use crate::counters::{Counts, Refused};
 use crate::device::Device;
 use crate::link::LinkControl;
+use crate::path_mtus::PathMtus;
 use crate::tuning::{
-    ACCEPTS_PER_TURN, BOUNDED_TURNS_MAX, LINK_RETRY, RECEIVES_PER_TURN, Tuning, connections_per_turn,
-    transport,
+    ACCEPTS_PER_TURN, BOUNDED_TURNS_MAX, INITIAL_MTU_BYTES, LINK_RETRY, RECEIVES_PER_TURN, Tuning,
+    connections_per_turn, transport,
 };
 use crate::udp::{Received, Udp};
 use crate::waiting::Waiting;
@@ -81,6 +83,7 @@ pub(crate) struct Network {
     /// How connections are accepted; `None` for a client.
     accepts: Option<Arc<QuicServerConfig>>,
     tuning: Tuning,
+    mtus: PathMtus,
     pub(crate) meter: CongestionMeter,
     handshakes: usize,
     /// The handshakes that other nodes have asked for, and that wait for their turn.
@@ -112,7 +115,7 @@ impl Network {
         let udp = Udp::new(socket.bound, socket.tuning.queue_bytes(), admission, link, clock())?;
         // This configuration is replaced for each connection, once its remote address is known.
         let address = udp.device.local_address()?;
-        let transport = || transport(address, false, socket.tuning, &socket.meter);
+        let transport = || transport((address, INITIAL_MTU_BYTES), false, socket.tuning, &socket.meter);
         let server = crypto.clone().map(|crypto| Arc::new(quic::server_config(crypto, transport())));
         let seed = model::seeded_bytes();
         let quic = quinn_proto::Endpoint::new(config, server, udp.device.can_discover_mtu(), seed);
@@ -128,6 +131,7 @@ impl Network {
             readable: VecDeque::new(),
             accepts: crypto,
             tuning: socket.tuning,
+            mtus: PathMtus::default(),
             meter: socket.meter,
             handshakes: 0,
             incoming: VecDeque::new(),
@@ -152,7 +156,7 @@ impl Network {
         address: SocketAddr,
     ) -> Result<LinkId, ConnectError> {
         let now = clock();
-        config.transport_config(transport(address, self.accepts.is_none(), self.tuning, &self.meter));
+        config.transport_config(self.transport_to(address));
         let (handle, connection) = self.quic.connect(now, config, address, quic::SERVER_NAME)?;
         Ok(self.add(handle, connection, now))
     }
@@ -369,6 +373,10 @@ impl Network {
         }
     }
 
+    fn transport_to(&self, remote: SocketAddr) -> Arc<TransportConfig> {
+        transport((remote, self.mtus.of(remote.ip())), self.accepts.is_none(), self.tuning, &self.meter)
+    }
+
     fn add(&mut self, handle: ConnectionHandle, quic: quinn_proto::Connection, now: Instant) -> LinkId {
         // Each side of a handshake signs, verifies, and exchanges a key.
         model::count(Work::Signatures(3));
@@ -471,6 +479,11 @@ impl Network {
                 // What waits is written in the next flush, whether a stream was blocked or not.
                 _ => {}
             }
+        }
+        let mtu_bytes = connection.quic.current_mtu();
+        if mtu_bytes != connection.mtu_bytes && connection.may_wait() {
+            self.mtus.note(connection.quic.remote_address().ip(), connection.mtu_bytes, mtu_bytes);
+            connection.mtu_bytes = mtu_bytes;
         }
         if connection.has_frames() && !connection.is_readable {
             connection.is_readable = true;

@@ -13,7 +13,8 @@ use crate::congestion::CongestionMeter;
 use crate::counters::Refused;
 use crate::tls::{self, Plane, TlsError};
 use crate::tuning::{
-    HANDSHAKES_MAX, INCOMING_BUFFER_BYTES, INCOMING_BUFFER_TOTAL_BYTES, JUMBO_MTU_BYTES, Tuning, transport,
+    HANDSHAKES_MAX, INCOMING_BUFFER_BYTES, INCOMING_BUFFER_TOTAL_BYTES, INITIAL_MTU_BYTES, JUMBO_MTU_BYTES,
+    Tuning, transport,
 };
 use crate::{Identity, ReplicaEntry, Roster};
 
@@ -86,7 +87,12 @@ impl Reference {
     pub fn new(replica: &Identity, client: &Identity, roster: &Roster) -> Result<Self, TlsError> {
         let entry = &roster.replicas()[0];
         let crypto = tls::serving(replica, &Arc::new(roster.clone()))?;
-        let transport = transport(entry.address, false, Tuning::default(), &CongestionMeter::default());
+        let transport = transport(
+            (entry.address, INITIAL_MTU_BYTES),
+            false,
+            Tuning::default(),
+            &CongestionMeter::default(),
+        );
         let mut client = client_config(client, roster, Plane::Client, entry)?;
         client.transport_config(Arc::clone(&transport));
         Ok(Self {

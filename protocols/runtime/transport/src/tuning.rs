@@ -178,9 +178,9 @@ impl Tuning {
     }
 }
 
-/// The transport parameters for a connection to `remote`. `is_client` says whether this side is no replica.
+/// The transport parameters for a connection to `remote`, whose path is known to carry `mtu_bytes`. `is_client` says whether this side is no replica.
 pub(crate) fn transport(
-    remote: SocketAddr,
+    (remote, mtu_bytes): (SocketAddr, u16),
     is_client: bool,
     tuning: Tuning,
     meter: &CongestionMeter,
@@ -207,7 +207,7 @@ pub(crate) fn transport(
     } else {
         let mut discovery = MtuDiscoveryConfig::default();
         discovery.upper_bound(datagram_bytes_max(route_mtu(remote).unwrap_or(ETHERNET_BYTES)));
-        config.initial_mtu(INITIAL_MTU_BYTES).mtu_discovery_config(Some(discovery));
+        config.initial_mtu(mtu_bytes).mtu_discovery_config(Some(discovery));
     }
     Arc::new(config)
 }

@@ -13,8 +13,6 @@ struct Echo {
     client: ClientEndpoint,
     replica: Endpoint,
     links: Vec<LinkId>,
-    /// Most requests that the replica has got in one turn.
-    burst_max: usize,
 }
 
 impl Echo {
@@ -28,8 +26,7 @@ impl Echo {
             Endpoint::start(replica, cluster.identities[0].clone(), cluster.roster(), Options::default());
         let client =
             ClientEndpoint::start(client, cluster.client.clone(), cluster.roster(), Options::default());
-        let mut echo =
-            Self { client: client.unwrap(), replica: replica.unwrap(), links: Vec::new(), burst_max: 0 };
+        let mut echo = Self { client: client.unwrap(), replica: replica.unwrap(), links: Vec::new() };
         for _ in 0..connections {
             let link = echo.client.dial(NodeId(0)).unwrap();
             assert_eq!(echo.events(1), [ClientEvent::Up(link)]);
@@ -52,7 +49,6 @@ impl Echo {
             self.replica.wait(None, Duration::from_millis(1));
             self.replica.receive(&mut arrivals, 1024);
             arrivals.retain(|arrival| matches!(arrival, Arrival::Client { .. }));
-            self.burst_max = self.burst_max.max(arrivals.len());
             for arrival in arrivals.drain(..) {
                 if let Arrival::Client { from, frame } = arrival {
                     self.replica.reply(from, |sink| sink.put(&frame)).unwrap();
@@ -97,14 +93,40 @@ impl Echo {
 }
 
 #[test]
-fn an_operation_takes_two_datagrams_and_shares_its_system_calls_and_a_turn_is_bounded() {
+fn an_operation_takes_two_datagrams_and_shares_its_system_calls() {
     for connections in [64, 200] {
         let mut echo = Echo::connect(connections, 1452);
         let [datagrams, calls] = echo.cheapest_round(&[7; 256]);
         assert_eq!(datagrams, 2 * connections as u64);
         assert!(calls <= connections as u64 / 8, "{calls} calls");
-        assert_eq!(echo.burst_max, connections / 2);
     }
+}
+
+#[test]
+fn a_turn_takes_half_of_the_connections_until_their_queue_stands() {
+    let bursts = in_virtual_time(|| {
+        let mut echo = Echo::connect(80, 1452);
+        echo.cheapest_round(&[7; 16]);
+        for _ in 0..5 {
+            echo.links.iter().for_each(|link| echo.client.send(*link, |sink| sink.put(&[7; 16])).unwrap());
+            echo.client.flush();
+        }
+        echo.wake_ups_of_client(Duration::from_millis(1));
+        [(); 5].map(|()| {
+            let mut arrivals = Vec::new();
+            echo.replica.receive(&mut arrivals, 1024);
+            echo.replica.flush();
+            arrivals.len()
+        })
+    });
+    assert_eq!(bursts, [40, 40, 40, 280, 0]);
+}
+
+#[test]
+fn answers_of_two_datagrams_share_their_system_calls_too() {
+    let [datagrams, calls] = Echo::connect(64, 1452).cheapest_round(&[7; 2000]);
+    assert_eq!(datagrams, 4 * 64);
+    assert!(calls <= 32, "{calls} calls");
 }
 
 #[test]
