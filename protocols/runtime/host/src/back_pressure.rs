@@ -39,6 +39,8 @@ pub(crate) const UNSENT_BYTES_MAX: usize = 1 << 20;
 const RECENT_COMMANDS: usize = 4096;
 /// A burst should be much shorter than an election timeout.
 const BURST_TIME_MAX: Duration = Duration::from_millis(50);
+/// The limit of requests grows until bursts take this long, so it does not depend on the load before.
+const BURST_TIME_AIM: Duration = Duration::from_millis(40);
 /// Requests that a burst may always take. With fewer, its fixed costs would dominate.
 const BURST_REQUESTS_MIN: usize = 64;
 /// The same in bytes: the largest value.
@@ -61,7 +63,10 @@ pub(crate) struct BackPressure {
     /// The requests that a burst may take, and those that the present one has taken.
     requests_max: usize,
     requests: usize,
+    /// The end of the present period, its longest burst, and whether one has reached the limit.
     grows_from: Time,
+    longest: Duration,
+    is_limited: bool,
     /// The bytes of requests and their answers that a burst may take, and those that the last one has taken.
     burst_bytes_max: usize,
     burst_bytes: usize,
@@ -120,6 +125,8 @@ impl BackPressure {
             requests_max: 2 * BURST_REQUESTS_MIN,
             requests: 0,
             grows_from: Time(0),
+            longest: Duration::ZERO,
+            is_limited: false,
             burst_bytes_max: usize::MAX,
             burst_bytes: 0,
         }
@@ -139,18 +146,20 @@ impl BackPressure {
     /// A burst has ended, and has left this backlog.
     pub(crate) fn end_burst(&mut self, began: Time, now: Time, backlog: usize) {
         let took = now.since(began);
-        let is_limited =
+        self.is_limited |=
             std::mem::take(&mut self.requests).max(backlog) >= self.requests_max.min(COMMANDS_MAX);
+        self.longest = self.longest.max(took);
         if took > BURST_TIME_MAX {
             self.requests_max = BURST_REQUESTS_MIN.max(self.requests_max / 2);
-        } else if took <= BURST_TIME_MAX / 2 {
-            if !is_limited || now < self.grows_from {
-                return;
-            }
-            self.requests_max = BURST_INPUTS_MAX.min(self.requests_max * 2);
+        } else if now < self.grows_from {
+            return;
+        } else if self.is_limited {
+            let factor = BURST_TIME_AIM.div_duration_f64(self.longest).clamp(1.0, 2.0);
+            self.requests_max = BURST_INPUTS_MAX.min((self.requests_max as f64 * factor) as usize);
         }
         // A single long stall must not limit the bursts for long.
-        self.grows_from = now + took.min(BURST_TIME_MAX) * CALM_BURSTS;
+        self.grows_from = now + std::mem::take(&mut self.longest).min(BURST_TIME_MAX) * CALM_BURSTS;
+        self.is_limited = false;
     }
 
     /// The messages of the last burst are sent, and the datagrams for the next one received.
@@ -264,7 +273,7 @@ mod tests {
             Vec::from_iter((0..100).map(burst))
         };
         assert_eq!(bursts(2)[20..], [1024; 80]);
-        assert_eq!(bursts(180)[20..], [256; 80]);
+        assert_eq!([bursts(180), bursts(220)].map(|bursts| bursts[99]), [222, 181]);
         assert_eq!(bursts(1000)[1..], [64; 99]);
     }
 }
