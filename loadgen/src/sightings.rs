@@ -30,8 +30,9 @@ pub struct Sightings {
     reads: Vec<Sighting>,
     values: Vec<u64>,
     replacements: Vec<Replacement>,
+    /// The places of those that a store need not have made, ascending.
     #[serde(default)]
-    resent: Vec<u64>,
+    uncertain: Vec<usize>,
 }
 
 /// A write whose context covered an earlier value.
@@ -62,8 +63,8 @@ impl Sightings {
             .reads
             .iter()
             .for_each(|read| self.saw(read.key, read.sent_ns, other.values(read).iter().copied()));
+        self.uncertain.extend(other.uncertain.iter().map(|place| self.replacements.len() + place));
         self.replacements.extend(&other.replacements);
-        self.resent.extend(&other.resent);
     }
 
     /// All reads, in the order in which they were answered.
@@ -84,11 +85,15 @@ impl Sightings {
         &self.replacements
     }
 
-    /// The ids of the writes that were sent again. It is unknown with which of their contexts they took effect.
+    /// The same, each with whether an acknowledgement of its write proves it. A retry may name more than the copy
+    /// that took effect, and a replica remembers only so many single writes that have not reached it.
     #[doc(hidden)]
-    #[must_use]
-    pub fn resent(&self) -> &[u64] {
-        &self.resent
+    pub fn with_certainty(&self) -> impl Iterator<Item = (Replacement, bool)> {
+        let mut uncertain = self.uncertain.iter().peekable();
+        self.replacements
+            .iter()
+            .enumerate()
+            .map(move |(place, it)| (*it, uncertain.next_if_eq(&&place).is_none()))
     }
 }
 
@@ -135,18 +140,17 @@ impl Contexts {
     }
 
     /// Appends the payload of a put to `bytes`: the context of the key, and the value.
-    pub(crate) fn update(&mut self, key: u32, id: u64, value: &[u8], bytes: &mut Vec<u8>) {
+    pub(crate) fn update(&mut self, key: u32, id: u64, is_retry: bool, value: &[u8], bytes: &mut Vec<u8>) {
         let known = self.keys.entry(key).or_default();
         // A write that is sent again may have been read already. It does not replace itself.
-        let replaced =
-            known.current.iter().chain(known.context.single_writes()).filter(|value| value.id != id);
-        replaced.for_each(|value| self.sightings.replaced(value.id, id));
+        let covered = known.current.iter().map(|value| (value, !is_retry));
+        for (value, is_certain) in covered.chain(known.context.single_writes().map(|value| (value, false))) {
+            if value.id != id {
+                self.sightings.uncertain.extend((!is_certain).then_some(self.sightings.replacements.len()));
+                self.sightings.replaced(value.id, id);
+            }
+        }
         known.context.put(bytes, Some(value));
-    }
-
-    /// The put of this id is sent again.
-    pub(crate) fn resend(&mut self, id: u64) {
-        self.sightings.resent.push(id);
     }
 
     /// A put that was first sent at `sent_ns` was acknowledged, with this number in its outcome.
@@ -200,7 +204,7 @@ mod tests {
     /// Number of writes of replica 0 that the context of the next put of key 1 covers.
     fn covered(contexts: &mut Contexts, id: u64) -> usize {
         let mut bytes = Vec::new();
-        contexts.update(1, id, b"value", &mut bytes);
+        contexts.update(1, id, false, b"value", &mut bytes);
         let context = Put::decode(bytes.into()).unwrap().context;
         (1..10).filter(|count| context.covers(Dot { node: NodeId(0), count: *count })).count()
     }
@@ -229,6 +233,19 @@ mod tests {
         contexts.found(1, 10, 11, &reading(1, &[7]), &values());
         covered(&mut contexts, 7);
         assert_eq!(replacements(contexts), []);
+    }
+
+    #[test]
+    fn only_what_the_vector_of_a_first_attempt_covers_is_certainly_replaced() {
+        let mut contexts = Contexts::default();
+        contexts.wrote(1, 7, 10, 20, 1 << 16);
+        contexts.wrote(1, 8, 10, 20, 3 << 16);
+        [false, true].into_iter().for_each(|is_retry| contexts.update(1, 9, is_retry, b"", &mut Vec::new()));
+        let mut sightings = contexts.into_sightings();
+        sightings.append(&sightings.clone());
+        let certainty =
+            Vec::from_iter(sightings.with_certainty().map(|(it, is_certain)| (it.replaced, is_certain)));
+        assert_eq!(certainty, [(7, true), (8, false), (7, false), (8, false)].repeat(2));
     }
 
     #[test]

@@ -136,7 +136,7 @@ fn tenure(operation: Operation) -> Option<Tenure> {
     })
 }
 
-/// The history of an eventually consistent store, and each value that was replaced with the value that replaced it.
+/// The history of an eventually consistent store, and each value that was certainly replaced with the value that replaced it.
 pub fn eventual(history: &History, sightings: Option<&Sightings>) -> (eventual::History, Vec<(u64, u64)>) {
     let mut checked = eventual::History::default();
     let seen = first_reads_of_unknown_writes(history);
@@ -164,8 +164,13 @@ pub fn eventual(history: &History, sightings: Option<&Sightings>) -> (eventual::
         for read in sightings.reads() {
             checked.read(read.key.into(), read.sent_ns, sightings.values(read).iter().copied());
         }
-        sightings.resent().iter().for_each(|value| checked.resent(*value));
-        replacements.extend(sightings.replacements().iter().map(|pair| (pair.replaced, pair.by)));
+        for (pair, is_certain) in sightings.with_certainty() {
+            if is_certain {
+                replacements.push((pair.replaced, pair.by));
+            } else {
+                checked.may_replace(pair.replaced, pair.by);
+            }
+        }
     }
     (checked, replacements)
 }

@@ -127,11 +127,8 @@ impl CommandBuilder {
         self.value.clear();
         self.values.write(op.value, &mut self.value);
         if let Some(contexts) = &mut self.contexts {
-            if op.attempt_ns > op.sent_ns {
-                contexts.resend(op.value);
-            }
             self.update.clear();
-            contexts.update(op.key, op.value, &self.value, &mut self.update);
+            contexts.update(op.key, op.value, op.attempt_ns > op.sent_ns, &self.value, &mut self.update);
             return Command::Put { key: &self.key, value: &self.update };
         }
         if op.kind == Kind::Put {

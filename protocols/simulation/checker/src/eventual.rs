@@ -13,7 +13,7 @@ mod last_writer;
 mod ranges;
 mod siblings;
 
-use std::{collections::HashSet, ops::Range};
+use std::ops::Range;
 
 use rayon::prelude::*;
 
@@ -63,7 +63,7 @@ pub struct History {
     reads: Vec<Read>,
     /// The values of all reads.
     found: Vec<u64>,
-    resent: HashSet<u64>,
+    possible: Vec<(u64, u64)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -169,11 +169,10 @@ impl History {
         self.reads.push(Read { key, sent_ns, first, count: self.found.len() - first });
     }
 
-    /// Notes that the write of this value was sent more than once. It may have taken effect before its client knew
-    /// all that it is listed to replace.
+    /// Adds a replacement that the store may or may not have made, such as one that only a retry has asked for.
     #[doc(hidden)]
-    pub fn resent(&mut self, value: u64) {
-        self.resent.insert(value);
+    pub fn may_replace(&mut self, earlier: u64, later: u64) {
+        self.possible.push((earlier, later));
     }
 
     /// Checks the history, key by key.
@@ -196,7 +195,7 @@ impl History {
         let order = match conflicts {
             Conflicts::LastWriterWins { skew_ns } => Order::Time { skew_ns: *skew_ns },
             Conflicts::Siblings { replacements } => {
-                Order::Replacements(Replacements::new(replacements, self.resent))
+                Order::Replacements(Replacements::new(replacements, &self.possible))
             }
         };
         let (mut writes, mut reads, mut details) = (&self.writes[..], &self.reads[..], Details::default());

@@ -4,7 +4,7 @@
 //! and a read has no end in the history. So what any deletion replaced is never missed. Instead, a read misses
 //! the deletions if all were acknowledged before it, and it still finds such a value.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::ops::Range;
 
 use rayon::prelude::*;
@@ -19,30 +19,32 @@ const RANGES_PER_WRITE: usize = 8;
 
 /// The replacements of all keys, ready for searches.
 pub(super) struct Replacements {
-    /// Sorted pairs of a value, and one that it replaced.
-    backward: Vec<(u64, u64)>,
+    certain: Backward,
+    possible: Backward,
     deleted: HashSet<u64>,
-    /// The values of writes that may have taken effect with fewer replacements.
-    resent: HashSet<u64>,
 }
 
+/// Sorted pairs of a value, and one that it replaced.
+struct Backward(Vec<(u64, u64)>);
+
 impl Replacements {
-    pub(super) fn new(pairs: &[(u64, u64)], resent: HashSet<u64>) -> Self {
-        let (mut backward, mut deleted) = (Vec::with_capacity(pairs.len()), HashSet::new());
-        for &(earlier, later) in pairs {
-            if later == ABSENT {
-                deleted.insert(earlier);
-            } else {
-                backward.push((later, earlier));
-            }
-        }
+    pub(super) fn new(certain: &[(u64, u64)], possible: &[(u64, u64)]) -> Self {
+        let deleted = certain.iter().filter(|(_, later)| *later == ABSENT).map(|(earlier, _)| *earlier);
+        Self { certain: Backward::of(certain), possible: Backward::of(possible), deleted: deleted.collect() }
+    }
+}
+
+impl Backward {
+    fn of(pairs: &[(u64, u64)]) -> Self {
+        let puts = pairs.iter().filter(|(_, later)| *later != ABSENT);
+        let mut backward = Vec::from_iter(puts.map(|(earlier, later)| (*later, *earlier)));
         backward.par_sort_unstable();
         backward.dedup();
-        Self { backward, deleted, resent }
+        Self(backward)
     }
 
     fn replaced_by(&self, value: u64) -> impl Iterator<Item = u64> {
-        let from = &self.backward[self.backward.partition_point(|(later, _)| *later < value)..];
+        let from = &self.0[self.0.partition_point(|(later, _)| *later < value)..];
         from.iter().take_while(move |(later, _)| *later == value).map(|(_, earlier)| *earlier)
     }
 }
@@ -72,7 +74,9 @@ impl<'a> Siblings<'a> {
         let (mut edges, mut ends, mut removed) = (Vec::new(), Vec::new(), Vec::new());
         let last_deletion = key.writes.iter().rfind(|write| write.value == ABSENT);
         for (number, write) in key.writes.iter().enumerate() {
-            edges.extend(replacements.replaced_by(write.value).filter_map(|value| key.number_of(value)));
+            for pairs in [&replacements.certain, &replacements.possible] {
+                edges.extend(pairs.replaced_by(write.value).filter_map(|value| key.number_of(value)));
+            }
             ends.push(edges.len());
             if write.value == ABSENT || last_deletion.is_some() && replacements.deleted.contains(&write.value)
             {
@@ -102,14 +106,15 @@ impl<'a> Siblings<'a> {
 
     /// The values of a last read that an acknowledged write has certainly replaced.
     pub(super) fn returned(&self, found: &[u64]) -> Vec<u64> {
-        let mut is_replaced = vec![false; self.key.writes.len()];
-        for (number, write) in self.key.acknowledged().iter().enumerate() {
-            if !self.replacements.resent.contains(&write.value) {
-                self.replaced_by(number).iter().for_each(|earlier| is_replaced[*earlier] = true);
-            }
+        let mut replaced = BTreeSet::new();
+        let is_found = BTreeSet::from_iter(found);
+        for write in self.key.acknowledged() {
+            replaced.extend(
+                self.replacements.certain.replaced_by(write.value).filter(|it| is_found.contains(it)),
+            );
         }
         let has_returned = |value: &u64| {
-            self.key.number_of(*value).is_some_and(|number| is_replaced[number])
+            replaced.contains(value)
                 || self.deleted_ns != NEVER_NS && self.replacements.deleted.contains(value)
         };
         found.iter().copied().filter(has_returned).collect()
