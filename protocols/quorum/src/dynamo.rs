@@ -35,13 +35,13 @@
 //! 5. Homes find their differences with Merkle trees and join each other's states. Joining is commutative, associative and
 //!    idempotent, so homes converge whatever the order of messages.
 //! 6. A home removes a tombstone when every other replica has reported that it durably holds the same tombstone or nothing. The
-//!    homes are asked last. A hint is forgotten only when all homes have stored it, so one of the answers shows it. A home may
+//!    homes are asked last, a grace period after the stand-ins. A hint is forgotten only when all homes have stored it, so one of the answers shows it. A home may
 //!    pass on an older value just before it receives the tombstone, but then keeps that tombstone for a grace period of its own.
 //!    So no stored copy of the deleted value outlives the last tombstone.
-//!
-//! Step 6 does not cover copies in messages, nor those in reads and writes in progress, read repair included. Such a copy may bring
-//! the value back if it reaches a replica after that replica's last answer. The grace period makes this rare, but does not exclude
-//! it: a stand-in may have sent its hint just before it was asked.
+//! 7. Copies in transit do not outlive it either, unless a message or a replica is delayed for over half the grace period. A replica
+//!    sends a value only while it holds it, or to repair a read that began less than a quarter of the period ago. A write that is
+//!    sent again takes the present state. So the copy arrives before the examination of its sender's tombstone, or, from a stand-in,
+//!    before the homes are asked. That examination then finds it.
 //!
 //! Retries use sessions, as in [`abd`](crate::abd): the replica that opened a session executes each of its requests once. After a
 //! restart of that replica the session is `EXPIRED`.
@@ -188,9 +188,9 @@ pub struct Dynamo {
     hints: Vec<handoff::Hints>,
     /// Hints that a crash would restore, each with the record that forgets it.
     forgetting: BTreeMap<Bytes, Lsn>,
-    /// The tombstones held, each with the end of its grace period, its key and its digest. A key that was deleted again has a new
+    /// The tombstones held, by the ends of their grace periods. A key that was deleted again has a new
     /// tombstone, which has a grace period of its own.
-    pub(crate) tombstones: VecDeque<(Time, Bytes, Digest)>,
+    pub(crate) tombstones: VecDeque<tombstones::Timer>,
 
     /// Anti-entropy: the other homes of each range of this replica, which are compared in turn; the number of turns so far;
     /// and the time of the next one.
@@ -279,7 +279,7 @@ impl Protocol for Dynamo {
         let alarm = self.alarms.next();
         let uncompared = (!self.uncompared.is_empty()).then_some(self.uncompared_at);
         let handoff = self.hints.iter().filter_map(|hints| hints.check_at).min();
-        let tombstone = self.tombstones.front().map(|(at, ..)| *at);
+        let tombstone = self.tombstones.front().map(|timer| timer.at);
         let compare = (!self.pairs.is_empty()).then_some(self.compare_at);
         [alarm, uncompared, handoff, tombstone, compare, self.pacing.check_at].into_iter().flatten().min()
     }

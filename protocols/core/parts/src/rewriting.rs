@@ -7,6 +7,7 @@ mod items;
 
 use std::borrow::Borrow;
 
+use qlab_kernel::limits::BATCH_BYTES_MAX;
 use qlab_kernel::{Effects, Event, Index, Lsn, Protocol, Wire};
 
 use crate::pace::Pace;
@@ -118,13 +119,12 @@ impl Rewriting {
     ) {
         let Phase::InProgress { from, next, pace, .. } = self.phase else { return };
         let (mut next, mut written) = (next, ItemsBuilder::with_capacity(record_bytes + SPARE_BYTES));
-        while written.bytes() < record_bytes
-            && let Some((place, key, item)) = items.next()
-        {
-            next = place + 1;
-            written.push(key, item.borrow());
+        let mut is_full = false;
+        while !is_full && let Some((place, key, item)) = items.next() {
+            let fits = written.push_within(key, item.borrow(), BATCH_BYTES_MAX);
+            next = if fits { place + 1 } else { place };
+            is_full = !fits || written.bytes() >= record_bytes;
         }
-        let is_full = written.bytes() >= record_bytes;
         if written.bytes() > 0 {
             effects.persist(record(written.finish()));
         }

@@ -6,7 +6,8 @@
 //! 1. Only a home makes deltas, and it sends them only to homes.
 //! 2. A replica joins a delta only if it knows the earlier writes of that coordinator, or the delta replaces
 //!    them. Otherwise it reports the *gap*, and the coordinator sends its present state. A replica also reports
-//!    a gap if the delta would leave it with more than [`SIBLINGS_MAX`] dots beside its vector.
+//!    a gap if the delta would leave it with more than [`SIBLINGS_MAX`] dots beside its vector. So it does if it
+//!    would hold more of that coordinator's values than a coordinator keeps: others have replaced some.
 //! 3. A restart skips a recorded delta that has a gap.
 //!
 //! # Why it is safe
@@ -25,10 +26,10 @@ use qlab_causality::Dot;
 use qlab_causality::dotted::{Context, SIBLINGS_MAX};
 use qlab_kernel::{Effects, Lsn, NodeId, Time, mutant};
 
-use super::Dynamo;
 use super::content::{State, state_bytes};
 use super::message::Step;
 use super::operation::{Delta, Operation, Task};
+use super::{Dynamo, SIBLINGS_BYTES_MAX};
 
 impl Dynamo {
     /// The delta of a write that has made `state` from the one held; `None` if that state is sent instead.
@@ -59,10 +60,18 @@ impl Dynamo {
         }
         let ahead_max = held.ahead().len().max(SIBLINGS_MAX);
         let state = held.with_delta(&delta);
-        if state.ahead().len() > ahead_max {
+        if state.ahead().len() > ahead_max || self.exceeds_share(&state, &delta) {
             return None;
         }
         Some(self.hold(now, key, &state, delta, effects))
+    }
+
+    fn exceeds_share(&self, state: &State, delta: &State) -> bool {
+        let Some((written, _)) = delta.dotted().next() else { return false };
+        let of_writer = state.dotted().filter(|(dot, _)| dot.node == written.node);
+        let (count, bytes) =
+            of_writer.fold((0, 0), |(count, sum), (_, it)| (count + 1, sum + it.value_bytes()));
+        count > SIBLINGS_MAX || count > 1 && bytes > SIBLINGS_BYTES_MAX / self.seat.members.len()
     }
 
     pub(super) fn replay_delta(&mut self, lsn: Lsn, key: &[u8], delta: &State) {

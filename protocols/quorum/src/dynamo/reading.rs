@@ -26,15 +26,24 @@ impl Dynamo {
         if let Some(state) = self.read_alone(key) {
             self.answer(client, &state, effects);
             self.compare_later(now, key);
+        } else if self.is_quorum(key)
+            && self.store.get(key).is_some_and(|entry| entry.state.values().len() > 1)
+        {
+            // The key is busy, so every home would differ and send all its siblings. They are asked if the disk stalls.
+            self.read(now, Some(client), key, NodeSet::from_iter([self.seat.me]), effects);
+            self.compare_later(now, key);
         } else {
             self.read(now, Some(client), key, self.first_asked(key), effects);
         }
     }
 
-    /// The state held, if this replica can answer a read alone: R is 1, and it is a home of the key with a durable state.
+    fn is_quorum(&self, key: &[u8]) -> bool {
+        self.quorums.read == 1 && self.homes_of(key).contains(self.seat.me)
+    }
+
+    /// The state held, if this replica can answer a read alone and at once.
     fn read_alone(&self, key: &[u8]) -> Option<State> {
-        let is_quorum = self.quorums.read == 1 && self.homes_of(key).contains(self.seat.me);
-        let (state, _, lsn) = is_quorum.then(|| self.held(key))?;
+        let (state, _, lsn) = self.is_quorum(key).then(|| self.held(key))?;
         (lsn <= self.durable).then_some(state)
     }
 

@@ -1,6 +1,6 @@
 //! Removal of tombstones. A home removes a tombstone when its grace period is over and every other replica has reported that it
 //! holds the same tombstone or nothing. Asking the homes is not enough: any replica may keep an older value as a hint.
-//! The homes are asked in a second round. Otherwise a hint could move to a home that has already answered. So while a stand-in does
+//! The homes are asked a grace period later. Otherwise a hint could reach a home that has already answered. So while a stand-in does
 //! not answer, different tombstones stay different.
 
 use std::collections::BTreeSet;
@@ -19,23 +19,34 @@ const TOMBSTONES_MAX: Knob = Knob { usual: 256, tiny: 1 };
 /// Timers of tombstones, or hints for a home, beyond two for each key, from which obsolete ones are dropped.
 pub(crate) const SPARE_TIMERS: usize = 16;
 
+/// The end of a tombstone's grace period.
+#[derive(Clone, Debug)]
+pub(crate) struct Timer {
+    pub(super) at: Time,
+    key: Bytes,
+    deletion: Digest,
+    /// Whether the stand-ins have agreed before this period.
+    follows_stand_ins: bool,
+}
+
 impl Dynamo {
     /// Examines the tombstones whose grace period is over.
     pub(super) fn examine_tombstones(&mut self, now: Time, effects: &mut Effects<Self>) {
         for _ in 0..TOMBSTONES_MAX.get() {
-            let Some((_, key, digest)) = self.tombstones.pop_front_if(|(at, ..)| *at <= now) else { break };
-            self.examine_tombstone(now, &key, digest, effects);
+            let Some(timer) = self.tombstones.pop_front_if(|timer| timer.at <= now) else { break };
+            self.examine_tombstone(now, &timer, effects);
         }
     }
 
-    fn examine_tombstone(&mut self, now: Time, key: &Bytes, deletion: Digest, effects: &mut Effects<Self>) {
+    fn examine_tombstone(&mut self, now: Time, timer: &Timer, effects: &mut Effects<Self>) {
+        let Timer { ref key, deletion, follows_stand_ins, .. } = *timer;
         let homes = self.homes_of(key);
         let is_held = self.store.get(key).is_some_and(|entry| entry.digest == deletion);
         if !is_held || !homes.contains(self.seat.me) {
             return;
         }
         let stand_ins = self.seat.members.difference(homes);
-        let asked = if stand_ins.is_empty() { homes } else { stand_ins };
+        let asked = if stand_ins.is_empty() || follows_stand_ins { homes } else { stand_ins };
         self.confirm_tombstone(now, key, deletion, asked, effects);
     }
 
@@ -79,7 +90,7 @@ impl Dynamo {
         let (key, homes, deletion) = (key.clone(), *homes, *deletion);
         if *asked != homes {
             self.operations.remove(round);
-            return self.confirm_tombstone(now, &key, deletion, homes, effects);
+            return self.set_timer(now, key, deletion, true);
         }
         let is_unchanged =
             self.store.get(&key).is_some_and(|entry| entry.digest == deletion && entry.lsn <= self.durable);
@@ -123,13 +134,22 @@ impl Dynamo {
 
     /// Keeps a tombstone for a grace period.
     pub(super) fn keep_tombstone(&mut self, now: Time, key: Bytes, deletion: Digest) {
+        self.set_timer(now, key, deletion, false);
+    }
+
+    fn set_timer(&mut self, now: Time, key: Bytes, deletion: Digest, follows_stand_ins: bool) {
         if self.tombstones.len() >= 2 * self.store.len() + SPARE_TIMERS {
             // The examination would skip these. Keeping them would cost memory for every deletion of a grace period.
             let mut kept = BTreeSet::new();
-            self.tombstones.retain(|(_, key, deletion)| {
+            self.tombstones.retain(|Timer { key, deletion, .. }| {
                 self.store.get(key).is_some_and(|entry| entry.digest == *deletion) && kept.insert(key.clone())
             });
         }
-        self.tombstones.push_back((now + self.config.tombstone_grace, key, deletion));
+        self.tombstones.push_back(Timer {
+            at: now + self.config.tombstone_grace,
+            key,
+            deletion,
+            follows_stand_ins,
+        });
     }
 }

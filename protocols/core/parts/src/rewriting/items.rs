@@ -72,6 +72,18 @@ impl<T: Wire> ItemsBuilder<T> {
         item.encode(&mut self.bytes);
     }
 
+    /// Adds an item, unless it follows others and would end beyond `bytes_max`. Returns whether it has.
+    pub(super) fn push_within(&mut self, key: &[u8], item: &T, bytes_max: usize) -> bool {
+        let before = self.bytes.len();
+        self.push(key, item);
+        let fits = before == 0 || self.bytes.len() <= bytes_max;
+        if !fits {
+            self.count -= 1;
+            self.bytes.truncate(before);
+        }
+        fits
+    }
+
     /// Bytes of the items and keys so far.
     #[must_use]
     pub const fn bytes(&self) -> usize {
