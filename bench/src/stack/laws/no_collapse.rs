@@ -33,8 +33,6 @@ const FULL_LINK: f64 = 0.8;
 const BYTES_FACTOR_MAX: f64 = 2.0;
 /// The headers, votes and signatures of an operation for each pair of replicas, if it shares none of them.
 const PAIR_BYTES: f64 = 512.0;
-/// A binary search from 1,200 bytes to a jumbo frame, to within 20 bytes.
-const MTU_PROBES: f64 = 9.0;
 /// Fewer operations may lack the writes of their mix, and so do not show the bytes that it needs.
 const MIX_OPERATIONS_MIN: u64 = 50;
 /// The longest wait in the deep queue. Clients give an operation up after 10 s, which is no collapse.
@@ -161,7 +159,7 @@ pub(super) fn check_bytes(basis: &Basis<'_>, offer: &Offer, load: &Load) -> Resu
     // An eventually consistent store still spreads the first write of each key when the load begins.
     let spreading = if point.eventual().is_some() && point.preloads() { f64::from(point.keys) } else { 0.0 };
     let (answers, sent) = (load.end().census.answers.max(1) as f64, load.end().census.datagram_bytes as f64);
-    let allowed = BYTES_FACTOR_MAX * needed * (answers + spreading) + late_probe_bytes(basis.conditions);
+    let allowed = BYTES_FACTOR_MAX * needed * (answers + spreading);
     if load.link_use < FULL_LINK || sent <= allowed {
         return Ok(());
     }
@@ -170,13 +168,6 @@ pub(super) fn check_bytes(basis: &Basis<'_>, offer: &Offer, load: &Load) -> Resu
         bytes(sent / answers),
         bytes(needed)
     )))
-}
-
-/// QUIC searches for the largest datagram in both directions of each connection. That outlasts the opening of
-/// the sessions if it needs the link for over a second.
-fn late_probe_bytes(conditions: &Conditions) -> f64 {
-    let bytes = 2.0 * MTU_PROBES * f64::from(conditions.machine.mtu) * conditions.sessions() as f64;
-    if bytes > conditions.machine.link_bytes_per_s() { bytes } else { 0.0 }
 }
 
 /// An overload adds half of the capacity to the queue, as far as the windows of the connections allow.

@@ -3,7 +3,8 @@
 //! An idle cluster only exchanges heartbeats and digests, whatever it has been through. Twice the level
 //! before allows for their jitter. In a new cluster they are also shorter, because their vectors are empty.
 //! And its timers are in step, so one wake-up serves many messages. Once they have drifted apart, each message
-//! may wake its receiver, and its sender for a timer.
+//! may wake its receiver, and its sender for a timer. So may each acknowledgement that now travels alone, and
+//! the bound on bytes limits those.
 
 use qlab_os::model::census::Census;
 use qlab_report::numbers::{bytes, count};
@@ -22,7 +23,7 @@ pub(super) fn holds(replicas: u32, before: &Census, after: &Census) -> bool {
 
 /// Compares two idle periods.
 pub(super) fn check(replicas: u32, before: &Census, after: &Census) -> Result<(), Broken> {
-    let wake_ups = before.wake_ups.max(before.sends);
+    let wake_ups = before.wake_ups.max(before.sends) + after.sends.saturating_sub(before.sends);
     // Each message may gain an entry for each replica.
     let entry_bytes = before.wake_ups * u64::from(replicas) * ENTRY_BYTES;
     let per_s = |sum: u64| sum as f64 / IDLE_PERIOD.as_secs_f64();

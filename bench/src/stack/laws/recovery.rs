@@ -15,9 +15,10 @@
 use std::time::Duration;
 
 use qlab_causality::dotted::SIBLINGS_MAX;
-use qlab_kernel::limits::FRAME_BYTES_MAX;
 use qlab_os::model::Work;
+use qlab_quorum::dynamo::SIBLINGS_BYTES_MAX;
 use qlab_report::numbers::count;
+use qlab_system::Keys;
 
 use super::no_collapse::siblings;
 use super::responses::Responses;
@@ -49,6 +50,8 @@ const PROMPT_FACTOR: u32 = 3;
 /// The share of prompt operations after the deadline. A store may go on refusing the share that it refused
 /// before the faults, as one with siblings does at a full key.
 const PROMPT_SHARE_MIN: f64 = 0.9;
+/// The share that must be accepted beside full keys: half of what the hottest key of any seed leaves.
+const COLD_SHARE_MIN: f64 = 0.05;
 /// What NewReno adds to its window in each round trip, at least (RFC 9002 §7.3.3).
 const DATAGRAM_BYTES: f64 = 1200.0;
 /// The time to which a busy replica limits a turn of its loop.
@@ -69,6 +72,8 @@ pub(super) struct Timetable {
     deadline: Duration,
     /// The load goes on for a while after the deadline.
     end: Duration,
+    /// So many writes of unknown outcome can fill a key for good.
+    filling_writes: u64,
 }
 
 impl Timetable {
@@ -97,7 +102,16 @@ impl Timetable {
             .map(|start| healed + restart(conditions, per_s * (calm + start).as_secs_f64(), capacity.per_s));
         let drain = outage.mul_f64(DRAIN_FACTOR * per_s / (assured_per_s - per_s).max(per_s));
         let deadline = whole_slices(restarted.unwrap_or(healed) + outage + drain);
-        Self { per_s, failover, struck: calm, healed, restarted, deadline, end: deadline + calm }
+        Self {
+            per_s,
+            failover,
+            struck: calm,
+            healed,
+            restarted,
+            deadline,
+            end: deadline + calm,
+            filling_writes: filling_writes(&conditions.point),
+        }
     }
 
     pub(super) fn offer(&self, faults: &Faults) -> Offer {
@@ -116,7 +130,13 @@ impl Timetable {
         let after = load.slices_between(self.deadline, self.end);
         let prompt = (PROMPT_FACTOR * before.quantile(0.99)).clamp(load.client_timeout, self.failover);
         let (usual_share, share) = (before.share_within(prompt), Responses::of(after).share_within(prompt));
-        if share < PROMPT_SHARE_MIN * before.share_accepted() {
+        let has_full_keys = Responses::of(&load.slices).given_up() >= self.filling_writes;
+        let accepted = if has_full_keys {
+            Responses::of(after).share_accepted().max(COLD_SHARE_MIN)
+        } else {
+            before.share_accepted()
+        };
+        if share < PROMPT_SHARE_MIN * accepted {
             return Err(Broken(format!(
                 "{bound} after the faults, {} of new operations completed within {}; before them, {} did",
                 percent(share),
@@ -181,12 +201,21 @@ fn assured_per_s(conditions: &Conditions, capacity_per_s: f64) -> f64 {
 /// the backlog keeps itself up. Apart from its values, an operation costs about as much as a large one.
 fn sibling_cost(Basis { conditions, capacity }: &Basis<'_>, backlog: f64) -> f64 {
     let value_bytes = f64::from(conditions.point.values.mean());
-    // The siblings of a key are limited, and fit a frame.
-    let bytes_max = (SIBLINGS_MAX as f64 * value_bytes).min(FRAME_BYTES_MAX as f64);
+    let bytes_max = (SIBLINGS_MAX as f64 * value_bytes).min(SIBLINGS_BYTES_MAX as f64);
     let cost = |outstanding| {
         f64::from(LARGE_BYTES) + bytes_max.min(value_bytes * siblings(&conditions.point, outstanding))
     };
     (cost(backlog as u32) / cost(capacity.outstanding)).max(1.0)
+}
+
+/// A client learns of a write whose answer was lost only from a read. Without reads, a store with siblings keeps
+/// such a value, and refuses the writes of a key that has no room beside them.
+fn filling_writes(point: &Point) -> u64 {
+    if point.system.about().keys != Keys::Siblings || point.mix.read_fraction() > 0.0 {
+        return u64::MAX;
+    }
+    let fitting = SIBLINGS_BYTES_MAX / point.replicas as usize / point.values.largest() as usize;
+    fitting.clamp(1, SIBLINGS_MAX) as u64
 }
 
 /// The replicas on one core.
