@@ -4,6 +4,7 @@ use qlab_kernel::limits::{SESSIONS_CEILING, SESSIONS_MAX};
 use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::history::KEY_BYTES;
 use qlab_machines::kv::{ENTRY_BYTES, STORE_BYTES_MAX};
+use qlab_parts::images::log_between_images;
 use qlab_quorum::dynamo::SIBLINGS_BYTES_MAX;
 use qlab_report::numbers::{bytes, count};
 use qlab_system::Keys;
@@ -25,6 +26,8 @@ const WINDOW_MAX: u32 = 4096;
 const UNANSWERED_BYTES_MAX: u64 = 16 << 20;
 /// Bytes that a replica needs for each byte of its state, in memory and on disk: state, log and snapshot.
 const BYTES_PER_STATE_BYTE: u64 = 3;
+/// The default of `snapshot_log_bytes`. A state of about this size has a log that is longer than itself.
+const SNAPSHOT_LOG_BYTES: u64 = 64 << 20;
 
 impl Point {
     /// Unanswered requests that one connection may have: fewer where values are large. Those of a closed loop divide among the groups.
@@ -37,7 +40,11 @@ impl Point {
 
     /// Bytes that all replicas together need for the keys that are written before the load; 0 if none are.
     pub fn needed_bytes(&self) -> u64 {
-        BYTES_PER_STATE_BYTE * u64::from(self.started_replicas()) * self.state_bytes()
+        let groups = u64::from(self.groups);
+        let of_group = self.state_bytes() / groups;
+        let longer_log = log_between_images(of_group, SNAPSHOT_LOG_BYTES) - of_group.max(SNAPSHOT_LOG_BYTES);
+        let longer_logs = if self.has_store() { groups * longer_log } else { 0 };
+        u64::from(self.started_replicas()) * (BYTES_PER_STATE_BYTE * self.state_bytes() + longer_logs)
     }
 
     /// The limit that applied when stores had no resources, as text, and what to change.

@@ -78,7 +78,8 @@ pub struct Config {
     /// Maximum drift between two clocks, in parts per million. Leases are shortened by it.
     #[serde(skip)]
     pub clock_drift_ppm: u32,
-    /// Minimum bytes of entries applied between two snapshots. If the last snapshot was longer than this, its length counts instead.
+    /// Minimum bytes of entries applied between two snapshots. The log grows to four times the last snapshot, up to
+    /// eight times this value, and always to that snapshot's length.
     pub snapshot_log_bytes: usize,
     /// Bytes per second of a snapshot that is sent to a learner, which leaves processors and disks to the clients. The snapshot always goes at
     /// least twice as fast as the log grows. A voter that needs a snapshot has no such limit.

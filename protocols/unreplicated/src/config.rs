@@ -17,8 +17,8 @@ pub struct Config {
     /// MiB by default.
     #[serde(skip)]
     pub window_bytes_max: usize,
-    /// Minimum bytes of entries executed between two snapshots. If the last snapshot was longer than this, its length counts
-    /// instead. At least 1; 64 MiB by default. A lower value shortens recovery, but writes the state more often.
+    /// Minimum bytes of entries executed between two snapshots. The log grows to four times the last snapshot, up to
+    /// eight times this value, and always to that snapshot's length. At least 1; 64 MiB by default. A lower value shortens recovery, but writes the state more often.
     pub snapshot_log_bytes: u64,
     /// Bytes of a snapshot in one record, 1 to [`SNAPSHOT_CHUNK_BYTES`].
     #[serde(skip)]

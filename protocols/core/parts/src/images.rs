@@ -24,6 +24,14 @@ const FREED_GROUPS: Knob = Knob { usual: 32, tiny: 1 };
 /// Pieces of an image that are freed for each piece written. More than one, to catch up after the image was shared.
 const FREED_PIECES: Knob = Knob { usual: 4, tiny: 1 };
 
+/// The bytes of log after which a snapshot of this length is due again.
+#[doc(hidden)]
+#[must_use]
+pub fn log_between_images(image_bytes: u64, log_bytes_min: u64) -> u64 {
+    let log_bytes_max = log_bytes_min.saturating_mul(LOG_PER_MINIMUM);
+    (LOG_PER_IMAGE * image_bytes).clamp(log_bytes_min, log_bytes_max).max(image_bytes)
+}
+
 /// A replica's snapshots. The protocol defines which records contain them, and what else must be written with them.
 #[derive(Debug, Default)]
 pub struct Images {
@@ -136,7 +144,7 @@ impl Images {
     }
 
     /// Whether to ask the state machine for a snapshot after `applied`: a peer needs one, or the log has grown by at least
-    /// `log_bytes_min` and at least the length of the last snapshot. `needed_from` is the first record with content after
+    /// `log_bytes_min`, and as much as the length of the last snapshot calls for. `needed_from` is the first record with content after
     /// `applied`.
     pub fn ask(
         &mut self,
@@ -149,9 +157,7 @@ impl Images {
             // The snapshot being received is obsolete, whether the rest of it arrives or not.
             self.phase = Phase::Idle;
         }
-        let due_bytes = (LOG_PER_IMAGE * self.bytes)
-            .clamp(log_bytes_min, log_bytes_min.saturating_mul(LOG_PER_MINIMUM))
-            .max(self.bytes);
+        let due_bytes = log_between_images(self.bytes, log_bytes_min);
         let is_idle = matches!(self.phase, Phase::Idle) && self.unreleased.is_none();
         let is_due = is_idle && self.log_bytes >= due_bytes;
         let asks = self.request.is_none() && (is_due || peer_needs_one);

@@ -74,7 +74,8 @@ pub struct Config {
     /// Maximum drift between two clocks, in parts per million. Leases are shortened by it.
     #[serde(skip)]
     pub clock_drift_ppm: u32,
-    /// Minimum bytes of values applied between two snapshots. If the last snapshot was longer than this, its length counts instead.
+    /// Minimum bytes of values applied between two snapshots. The log grows to four times the last snapshot, up to
+    /// eight times this value, and always to that snapshot's length.
     pub snapshot_log_bytes: usize,
     /// Bytes of applied values kept in memory, so that a replica slightly behind needs no snapshot.
     #[serde(skip)]

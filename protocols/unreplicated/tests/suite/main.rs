@@ -177,7 +177,8 @@ fn compaction_keeps_the_journal_short_and_recoverable() {
     (1..=1_000).for_each(|session| server.give_and_sync(write(session, b"x")));
     // The last snapshot, the entries written before the next one was begun, and that one with the entries written meanwhile.
     let needed_bytes: usize = server.needed_records().map(|(_, record)| record.to_bytes().len()).sum();
-    assert!(needed_bytes < 5 * server.snapshot_bytes, "{needed_bytes} bytes are needed");
+    // The log between two is eight times `snapshot_log_bytes` here, and its records have headers.
+    assert!(needed_bytes < 7 * server.snapshot_bytes, "{needed_bytes} bytes are needed");
     let before = server.state;
     server.restart();
     assert_eq!((server.state, before.index), (before, Index(1_000)));
