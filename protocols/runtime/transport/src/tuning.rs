@@ -206,8 +206,9 @@ pub(crate) fn transport(
         config.initial_mtu(LOOPBACK_MTU_BYTES).mtu_discovery_config(None);
     } else {
         let mut discovery = MtuDiscoveryConfig::default();
-        discovery.upper_bound(datagram_bytes_max(route_mtu(remote).unwrap_or(ETHERNET_BYTES)));
-        config.initial_mtu(mtu_bytes).mtu_discovery_config(Some(discovery));
+        let bytes_max = datagram_bytes_max(route_mtu(remote).unwrap_or(ETHERNET_BYTES));
+        discovery.upper_bound(bytes_max);
+        config.initial_mtu(mtu_bytes.min(bytes_max)).mtu_discovery_config(Some(discovery));
     }
     Arc::new(config)
 }

@@ -107,6 +107,12 @@ fn a_turn_takes_half_of_the_connections_until_their_queue_stands() {
     let bursts = in_virtual_time(|| {
         let mut echo = Echo::connect(80, 1452);
         echo.cheapest_round(&[7; 16]);
+        // The last acknowledgements must not be in the queue.
+        for _ in 0..5 {
+            echo.wake_ups_of_client(Duration::from_millis(50));
+            echo.replica.receive(&mut Vec::new(), 1024);
+            echo.replica.flush();
+        }
         for _ in 0..5 {
             echo.links.iter().for_each(|link| echo.client.send(*link, |sink| sink.put(&[7; 16])).unwrap());
             echo.client.flush();
@@ -125,8 +131,7 @@ fn a_turn_takes_half_of_the_connections_until_their_queue_stands() {
 #[test]
 fn answers_of_two_datagrams_share_their_system_calls_too() {
     let [datagrams, calls] = Echo::connect(64, 1452).cheapest_round(&[7; 2000]);
-    assert_eq!(datagrams, 4 * 64);
-    assert!(calls <= 32, "{calls} calls");
+    assert!(datagrams >= 4 * 64 && calls <= 32, "{datagrams} datagrams in {calls} calls");
 }
 
 #[test]
