@@ -34,14 +34,14 @@
 //! 4. A replica reports only durable states, also to its own coordinator. So an acknowledged write is durable on W replicas.
 //! 5. Homes find their differences with Merkle trees and join each other's states. Joining is commutative, associative and
 //!    idempotent, so homes converge whatever the order of messages.
-//! 6. A home removes a tombstone when every other replica has reported that it durably holds the same tombstone or nothing. The
-//!    homes are asked last, a grace period after the stand-ins. A hint is forgotten only when all homes have stored it, so one of the answers shows it. A home may
-//!    pass on an older value just before it receives the tombstone, but then keeps that tombstone for a grace period of its own.
-//!    So no stored copy of the deleted value outlives the last tombstone.
+//! 6. A home removes a tombstone after two examinations, a grace period apart. In both, every other replica must report that it
+//!    durably holds the same tombstone or nothing, and no home may get the tombstone between them. A home loses an older value only
+//!    to a tombstone, so none has held one between its answers, and none has passed one on. The second examination asks the
+//!    stand-ins before the homes. A hint is forgotten only when all homes have stored it, so one of the answers shows it.
+//!    So no stored copy of the deleted value outlives the removal.
 //! 7. Copies in transit do not outlive it either, unless a message or a replica is delayed for over half the grace period. A replica
 //!    sends a value only while it holds it, or to repair a read that began less than a quarter of the period ago. A write that is
-//!    sent again takes the present state. So the copy arrives before the examination of its sender's tombstone, or, from a stand-in,
-//!    before the homes are asked. That examination then finds it.
+//!    sent again takes the present state. So a copy from before the first examination arrives before the second, which finds it.
 //!
 //! Retries use sessions, as in [`abd`](crate::abd): the replica that opened a session executes each of its requests once. After a
 //! restart of that replica the session is `EXPIRED`.

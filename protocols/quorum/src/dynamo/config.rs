@@ -37,7 +37,7 @@ pub struct Config {
     /// differences, all ranges of the two are compared once these are repaired.
     #[serde(rename = "anti_entropy_interval_ms", deserialize_with = "millis")]
     pub anti_entropy_interval: Duration,
-    /// Minimum lifetime of a tombstone. A delayed message or a waiting operation may bring back a deleted value after that time.
+    /// A tombstone lives at least twice this long. A message or replica that is late by half of this may bring back a deleted value.
     #[serde(rename = "tombstone_grace_ms", deserialize_with = "millis")]
     pub tombstone_grace: Duration,
     /// Limits of each replica.

@@ -23,7 +23,7 @@ impl Dynamo {
     pub(super) fn ask(&mut self, peer: NodeId, round: u64, key: &Bytes) {
         let known = match self.operations.get(round).map(|operation| &operation.task) {
             Some(Task::Read(read)) => read.known,
-            Some(Task::ConfirmTombstone { deletion, .. }) => *deletion,
+            Some(Task::ConfirmTombstone { examination, .. }) => examination.deletion,
             _ => Digest::default(),
         };
         // Early: a request promises nothing.
@@ -38,7 +38,7 @@ impl Dynamo {
                 self.progress_read(now, round, effects);
             }
             Task::Learn(_) => self.continue_write(now, round, &State::default(), effects),
-            Task::ConfirmTombstone { .. } => self.tombstone_confirmed(now, from, round, effects),
+            Task::ConfirmTombstone { .. } => self.tombstone_is_held(now, from, round, effects),
             Task::Store { .. } => {}
         }
     }

@@ -6,6 +6,7 @@ use qlab_kernel::{NodeId, NodeSet, Outcome, Sequence, SessionId, Time};
 
 use super::content::State;
 use super::digest::Digest;
+use super::tombstones::Examination;
 
 /// An operation that waits for the answers of other replicas.
 #[derive(Clone, Debug)]
@@ -32,10 +33,9 @@ pub(crate) enum Task {
         holders: NodeSet,
         outcome: Outcome,
     },
-    /// Asks the stand-ins, or the homes, whether a tombstone can be removed. Those in `awaited` have not agreed yet.
+    /// Asks whether a tombstone can be removed. Those in `awaited` have not agreed yet.
     ConfirmTombstone {
-        deletion: Digest,
-        asked: NodeSet,
+        examination: Examination,
         awaited: NodeSet,
     },
 }

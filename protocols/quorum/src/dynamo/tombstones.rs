@@ -1,7 +1,6 @@
-//! Removal of tombstones. A home removes a tombstone when its grace period is over and every other replica has reported that it
-//! holds the same tombstone or nothing. Asking the homes is not enough: any replica may keep an older value as a hint.
-//! The homes are asked a grace period later. Otherwise a hint could reach a home that has already answered. So while a stand-in does
-//! not answer, different tombstones stay different.
+//! Removal of tombstones: step 6 of the safety argument. A home examines its tombstone twice, each time after a grace
+//! period. Every other replica must report that it holds the same tombstone or nothing, also the stand-ins, which may
+//! keep an older value as a hint. While a replica does not answer, the tombstone stays.
 
 use std::collections::BTreeSet;
 
@@ -24,9 +23,24 @@ pub(crate) const SPARE_TIMERS: usize = 16;
 pub(crate) struct Timer {
     pub(super) at: Time,
     key: Bytes,
-    deletion: Digest,
-    /// Whether the stand-ins have agreed before this period.
-    follows_stand_ins: bool,
+    examination: Examination,
+}
+
+/// How far the removal of a tombstone has come.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Examination {
+    pub(super) deletion: Digest,
+    asked: Asked,
+    /// The replicas that held the tombstone when all were asked.
+    holders: NodeSet,
+}
+
+/// The rounds of a removal, in their order.
+#[derive(Clone, Copy, Debug)]
+enum Asked {
+    All,
+    StandIns,
+    Homes,
 }
 
 impl Dynamo {
@@ -39,30 +53,29 @@ impl Dynamo {
     }
 
     fn examine_tombstone(&mut self, now: Time, timer: &Timer, effects: &mut Effects<Self>) {
-        let Timer { ref key, deletion, follows_stand_ins, .. } = *timer;
-        let homes = self.homes_of(key);
-        let is_held = self.store.get(key).is_some_and(|entry| entry.digest == deletion);
-        if !is_held || !homes.contains(self.seat.me) {
-            return;
+        let Timer { ref key, examination, .. } = *timer;
+        let is_held = self.store.get(key).is_some_and(|entry| entry.digest == examination.deletion);
+        if is_held && self.homes_of(key).contains(self.seat.me) {
+            self.confirm_tombstone(now, key, examination, effects);
         }
-        let stand_ins = self.seat.members.difference(homes);
-        let asked = if stand_ins.is_empty() || follows_stand_ins { homes } else { stand_ins };
-        self.confirm_tombstone(now, key, deletion, asked, effects);
     }
 
-    /// Begins a round that asks either the stand-ins or the homes.
     fn confirm_tombstone(
         &mut self,
         now: Time,
         key: &Bytes,
-        deletion: Digest,
-        asked: NodeSet,
+        examination: Examination,
         effects: &mut Effects<Self>,
     ) {
+        let homes = self.homes_of(key);
+        let asked = match examination.asked {
+            Asked::All => self.seat.members,
+            Asked::StandIns => self.seat.members.difference(homes),
+            Asked::Homes => homes,
+        };
         let others = asked.without(self.seat.me);
-        let task = Task::ConfirmTombstone { deletion, asked, awaited: others };
-        let operation = Operation { key: key.clone(), homes: self.homes_of(key), client: None, task };
-        let round = self.begin(now, operation);
+        let task = Task::ConfirmTombstone { examination, awaited: others };
+        let round = self.begin(now, Operation { key: key.clone(), homes, client: None, task });
         others.iter().for_each(|peer| self.ask(peer, round, key));
         mutant!(UNHELD, { others.iter().for_each(|at| self.tombstone_confirmed(now, at, round, effects)) });
         if others.is_empty() {
@@ -70,7 +83,29 @@ impl Dynamo {
         }
     }
 
-    /// A replica holds the same tombstone, or nothing.
+    /// A replica holds the same tombstone.
+    pub(super) fn tombstone_is_held(
+        &mut self,
+        now: Time,
+        from: NodeId,
+        round: u64,
+        effects: &mut Effects<Self>,
+    ) {
+        let Some(Operation { task: Task::ConfirmTombstone { examination, .. }, .. }) =
+            self.operations.get_mut(round)
+        else {
+            return;
+        };
+        match examination.asked {
+            Asked::All => _ = examination.holders.insert(from),
+            // Until it got the tombstone, it may have taken an older value and passed it on.
+            Asked::Homes if !examination.holders.contains(from) => return self.examine_again(now, round),
+            Asked::StandIns | Asked::Homes => {}
+        }
+        self.tombstone_confirmed(now, from, round, effects);
+    }
+
+    /// A replica holds no older value.
     pub(super) fn tombstone_confirmed(
         &mut self,
         now: Time,
@@ -78,7 +113,7 @@ impl Dynamo {
         round: u64,
         effects: &mut Effects<Self>,
     ) {
-        let Some(Operation { key, homes, task: Task::ConfirmTombstone { deletion, asked, awaited }, .. }) =
+        let Some(Operation { key, task: Task::ConfirmTombstone { examination, awaited }, .. }) =
             self.operations.get_mut(round)
         else {
             return;
@@ -87,17 +122,39 @@ impl Dynamo {
         if !awaited.is_empty() {
             return;
         }
-        let (key, homes, deletion) = (key.clone(), *homes, *deletion);
-        if *asked != homes {
-            self.operations.remove(round);
-            return self.set_timer(now, key, deletion, true);
+        let (key, examination) = (key.clone(), *examination);
+        match examination.asked {
+            Asked::All => {
+                self.operations.remove(round);
+                self.set_timer(now, key, Examination { asked: Asked::StandIns, ..examination });
+            }
+            Asked::StandIns => {
+                self.operations.remove(round);
+                self.confirm_tombstone(
+                    now,
+                    &key,
+                    Examination { asked: Asked::Homes, ..examination },
+                    effects,
+                );
+            }
+            Asked::Homes => self.remove_tombstone(now, round, &key, examination.deletion, effects),
         }
+    }
+
+    fn remove_tombstone(
+        &mut self,
+        now: Time,
+        round: u64,
+        key: &Bytes,
+        deletion: Digest,
+        effects: &mut Effects<Self>,
+    ) {
         let is_unchanged =
-            self.store.get(&key).is_some_and(|entry| entry.digest == deletion && entry.lsn <= self.durable);
+            self.store.get(key).is_some_and(|entry| entry.digest == deletion && entry.lsn <= self.durable);
         if is_unchanged {
             self.operations.remove(round);
             self.counts.buried += 1;
-            self.forget(&key, effects);
+            self.forget(key, effects);
         } else {
             self.examine_again(now, round);
         }
@@ -125,31 +182,27 @@ impl Dynamo {
 
     /// Examines the tombstone again after another grace period: it cannot be removed yet.
     pub(super) fn examine_again(&mut self, now: Time, round: u64) {
-        if let Some(Operation { key, task: Task::ConfirmTombstone { deletion, .. }, .. }) =
+        if let Some(Operation { key, task: Task::ConfirmTombstone { examination, .. }, .. }) =
             self.operations.remove(round)
         {
-            self.keep_tombstone(now, key, deletion);
+            self.keep_tombstone(now, key, examination.deletion);
         }
     }
 
     /// Keeps a tombstone for a grace period.
     pub(super) fn keep_tombstone(&mut self, now: Time, key: Bytes, deletion: Digest) {
-        self.set_timer(now, key, deletion, false);
+        self.set_timer(now, key, Examination { deletion, asked: Asked::All, holders: NodeSet::EMPTY });
     }
 
-    fn set_timer(&mut self, now: Time, key: Bytes, deletion: Digest, follows_stand_ins: bool) {
+    fn set_timer(&mut self, now: Time, key: Bytes, examination: Examination) {
         if self.tombstones.len() >= 2 * self.store.len() + SPARE_TIMERS {
             // The examination would skip these. Keeping them would cost memory for every deletion of a grace period.
             let mut kept = BTreeSet::new();
-            self.tombstones.retain(|Timer { key, deletion, .. }| {
-                self.store.get(key).is_some_and(|entry| entry.digest == *deletion) && kept.insert(key.clone())
+            self.tombstones.retain(|Timer { key, examination, .. }| {
+                self.store.get(key).is_some_and(|entry| entry.digest == examination.deletion)
+                    && kept.insert(key.clone())
             });
         }
-        self.tombstones.push_back(Timer {
-            at: now + self.config.tombstone_grace,
-            key,
-            deletion,
-            follows_stand_ins,
-        });
+        self.tombstones.push_back(Timer { at: now + self.config.tombstone_grace, key, examination });
     }
 }

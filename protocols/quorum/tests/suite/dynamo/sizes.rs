@@ -36,7 +36,8 @@ fn a_rewrite_puts_a_full_key_into_a_record_of_its_own() {
     let mut config = Config::default();
     config.limits.rewrite_log_bytes = 1 << 20;
     let mut cluster = cluster(7, &config);
-    let update = Update { context: NO_CONTEXT, value: Some(Bytes::from(vec![7; 120 << 10])) }.encoded();
+    let update =
+        Update { context: NO_CONTEXT.clone(), value: Some(Bytes::from(vec![7; 120 << 10])) }.encoded();
     let put_other = |cluster: &mut super::Cluster, sequence: u64| {
         cluster.members[0].ask(0, sequence, Command::Put { key: &sequence.to_le_bytes(), value: &update });
         cluster.settle();
@@ -57,7 +58,7 @@ fn a_home_that_misses_replacements_does_not_pile_up_the_deltas_of_a_coordinator(
     let mut cluster = cluster(3, &Config { read_repair: false, ..Config::default() });
     cluster.network = Box::new(|from, to, message| (from == NodeId(0) || to == NodeId(0)).then_some(message));
     for sequence in 1..10 {
-        write(&mut cluster, 0, sequence, &NO_CONTEXT, &[sequence as u8; VALUE_BYTES_MAX]);
+        write(&mut cluster, 0, sequence, &NO_CONTEXT, &[7; VALUE_BYTES_MAX]);
         let (_, reading) = read(&mut cluster, 2, sequence);
         write(&mut cluster, 2, sequence, &reading.context, &[0; 200]);
     }
