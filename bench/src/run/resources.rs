@@ -232,9 +232,9 @@ mod tests {
                 .map_err(|error| error.to_string())
                 .err()
         };
-        assert_eq!(refusal(Some(2 << 30)).or(refusal(None)), None);
+        assert_eq!(refusal(Some(3 << 30)).or(refusal(None)), None);
         let refusal = refusal(Some(1 << 30)).unwrap();
-        assert!(refusal.contains("raft needs about 1.80 GB of free disk"), "{refusal}");
+        assert!(refusal.contains("raft needs about 2.81 GB of free disk"), "{refusal}");
         assert!(refusal.contains("but it has 1.07 GB"), "{refusal}");
     }
 }

@@ -208,7 +208,7 @@ pub(super) fn siblings(point: &Point, outstanding: u32) -> f64 {
 }
 
 /// The probability that two writes have the same key, for the distributions that seeds draw.
-fn same_key_probability(distribution: KeyDistribution, keys: u32) -> f64 {
+pub(super) fn same_key_probability(distribution: KeyDistribution, keys: u32) -> f64 {
     match distribution {
         KeyDistribution::Fresh => 0.0,
         KeyDistribution::Zipf { skew } => {

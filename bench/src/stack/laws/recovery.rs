@@ -20,7 +20,7 @@ use qlab_quorum::dynamo::SIBLINGS_BYTES_MAX;
 use qlab_report::numbers::count;
 use qlab_system::Keys;
 
-use super::no_collapse::siblings;
+use super::no_collapse::{same_key_probability, siblings};
 use super::responses::Responses;
 use super::{Basis, Broken, quiet};
 use crate::measure::load::FAULT_SLICE;
@@ -74,6 +74,7 @@ pub(super) struct Timetable {
     end: Duration,
     /// So many writes of unknown outcome can fill a key for good.
     filling_writes: u64,
+    same_key_probability: f64,
 }
 
 impl Timetable {
@@ -111,6 +112,10 @@ impl Timetable {
             deadline,
             end: deadline + calm,
             filling_writes: filling_writes(&conditions.point),
+            same_key_probability: same_key_probability(
+                conditions.point.key_distribution,
+                conditions.point.keys,
+            ),
         }
     }
 
@@ -130,12 +135,11 @@ impl Timetable {
         let after = load.slices_between(self.deadline, self.end);
         let prompt = (PROMPT_FACTOR * before.quantile(0.99)).clamp(load.client_timeout, self.failover);
         let (usual_share, share) = (before.share_within(prompt), Responses::of(after).share_within(prompt));
-        let has_full_keys = Responses::of(&load.slices).given_up() >= self.filling_writes;
-        let accepted = if has_full_keys {
-            Responses::of(after).share_accepted().max(COLD_SHARE_MIN)
-        } else {
-            before.share_accepted()
-        };
+        let full_keys = Responses::of(&load.slices).given_up() / self.filling_writes;
+        // By the Cauchy-Schwarz inequality, no choice of so many keys has a larger share of the load.
+        let full_share = (full_keys as f64 * self.same_key_probability).sqrt();
+        let accepted =
+            (before.share_accepted() - full_share).max(COLD_SHARE_MIN.min(before.share_accepted()));
         if share < PROMPT_SHARE_MIN * accepted {
             return Err(Broken(format!(
                 "{bound} after the faults, {} of new operations completed within {}; before them, {} did",
