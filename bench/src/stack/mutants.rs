@@ -12,6 +12,7 @@ const MUTANTS: &[(&str, &str, u64, Law)] = &[
     ("transport: a partition slows the other links", "raft", 132, Law::HarmlessMinority),
     ("client: a move is for good", "gossip", 95, Law::Recovery),
     ("client: an idle session is kept", "epaxos", 10_226, Law::Recovery),
+    ("client: replaced connections get no probe", "jolteon", 60_083, Law::Recovery),
     ("host: a distant replica admits all work at once", "paxos", 2007, Law::BoundedRetries),
 ];
 const SEEDS_MAX: u64 = 200;

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_kernel::client::AnswerBuilder;
-use qlab_kernel::{NodeId, NodeSet, Request, Sequence, SessionId, Sink, Time, Wire};
+use qlab_kernel::{NodeId, NodeSet, Request, Sequence, SessionId, Sink, Time, Wire, mutant};
 use qlab_parts::Votes;
 use qlab_parts::votes::introduction::Introduction;
 use qlab_parts::votes::responders::Responders;
@@ -97,6 +97,8 @@ struct Bundle {
     up: bool,
     /// Whether a command went another way because the primary was not connected.
     has_bypassed: bool,
+    /// The replicas that lead in turn and may lack its commands, because their connections have ended.
+    interrupted: NodeSet,
     sessions: BTreeMap<SessionId, Session>,
 }
 
@@ -165,6 +167,7 @@ impl<P: Prove> Voting<P> {
                     connected: vec![false; size],
                     up: false,
                     has_bypassed: false,
+                    interrupted: NodeSet::EMPTY,
                     sessions: BTreeMap::new()
                 };
                 links
@@ -287,8 +290,13 @@ impl<P: Prove> Voting<P> {
         let bundle = &mut self.bundles[link];
         bundle.connected[place] = true;
         bundle.sessions.values_mut().for_each(|session| session.is_introduced = false);
-        if !bundle.up && bundle.connections() >= enough {
+        // After a restart of all replicas, connections may be replaced one by one, so the bundle stays up.
+        let lacks_quorum = self.replicas.len() - bundle.interrupted.len() < enough;
+        mutant!("client: replaced connections get no probe", lacks_quorum = false);
+        if (!bundle.up || lacks_quorum) && bundle.connections() >= enough {
             bundle.up = true;
+            bundle.interrupted =
+                bundle.interrupted.iter().filter(|it| !bundle.connected[usize::from(it.0)]).collect();
             self.output.push(Event::Up { link });
         } else if bundle.up && bundle.has_bypassed && primary == Some(place) {
             // Backups keep only a few of the requests that they got in its place.
@@ -314,6 +322,9 @@ impl<P: Prove> Voting<P> {
         }
         let bundle = &mut self.bundles[link];
         bundle.connected[place] = false;
+        if group.primary.is_none() {
+            bundle.interrupted.insert(self.replicas[place]);
+        }
         if bundle.up && bundle.connections() < group.votes.matching() {
             bundle.up = false;
             self.output.push(Event::Down { link });
