@@ -33,6 +33,8 @@
 //! 7. A coordinator remembers a large version once an operation has ended with it, so a write quorum holds it or a higher one. While
 //!    that is its own version, a read asks only for tags. A replica reports at least its durable tag. If no tag of a read quorum is
 //!    higher, the read meets both conditions of point 3 and returns that version. Otherwise it begins again, and asks for versions.
+//! 8. A read need not write back a large version that its coordinator is already storing. It ends with that operation, when a write
+//!    quorum holds the version, as point 3 requires. It keeps its own timer, and sends the version itself if requests may be lost.
 //!
 //! # Retries
 //!
@@ -89,6 +91,7 @@ pub mod tag;
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
 use qlab_kernel::{Effects, Event, Input, Lsn, NodeId, Protocol, Seat, Time};
 
 pub use config::Config;
@@ -114,6 +117,8 @@ pub struct Abd {
     registers: Registers,
     /// For large values, the tag of the last one that a write quorum is known to hold. Never iterated.
     settled: HashMap<ShortKey, Tag>,
+    /// For each large version that is being stored, the rounds of its operations. Never iterated.
+    storing: HashMap<(Bytes, Tag), Vec<u64>>,
     /// Every journal record up to this one is durable.
     durable: Lsn,
     /// Answers of this replica to its own coordinator, each with the record that must be durable first.

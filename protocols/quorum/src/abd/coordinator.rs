@@ -153,10 +153,18 @@ impl Abd {
     ) {
         let Some(operation) = self.operations.remove(asked) else { return };
         let tag = version.tag;
+        let name = (version.value_bytes() >= COMPARED_BYTES_MIN.get()).then(|| (operation.key.clone(), tag));
         let phase = Phase::Storing { version: version.clone(), stored: holders };
         // The own replica stores the version first, so that the next write of this incarnation to the key chooses a higher tag.
         let lsn = self.hold(operation.key.clone(), version, effects);
-        let round = self.begin(now, Operation { phase, ..operation });
+        let is_under_way = name.as_ref().is_some_and(|name| self.storing.contains_key(name));
+        let round = self.begin_without_asking(now, Operation { phase, ..operation });
+        if let Some(name) = name {
+            self.storing.entry(name).or_default().push(round);
+        }
+        if !is_under_way {
+            self.ask(round, self.seat.peers());
+        }
         if holders.contains(self.seat.me) {
             return;
         }
@@ -175,9 +183,16 @@ impl Abd {
         stored.insert(from);
         let enough =
             mutant!(self.quorums.write, "abd: a write quorum lacks one replica", self.quorums.write - 1);
-        if stored.len() >= enough {
-            let version = std::mem::take(version);
-            self.conclude(asked, version, effects);
+        if stored.len() < enough {
+            return;
+        }
+        let version = std::mem::take(version);
+        if version.value_bytes() < COMPARED_BYTES_MIN.get() {
+            return self.conclude(asked, version, effects);
+        }
+        let name = (operation.key.clone(), version.tag);
+        for round in self.storing.remove(&name).expect("a large version is listed while it is stored") {
+            self.conclude(round, version.clone(), effects);
         }
     }
 
@@ -195,10 +210,15 @@ impl Abd {
 
     /// Begins a round: sends the request of the operation's phase to every peer that has not answered it. Returns the round.
     fn begin(&mut self, now: Time, operation: Operation) -> u64 {
+        let round = self.begin_without_asking(now, operation);
+        self.ask(round, self.seat.peers());
+        round
+    }
+
+    fn begin_without_asking(&mut self, now: Time, operation: Operation) -> u64 {
         let round = self.incarnation.next_round();
         self.round_trips += 1;
         self.operations.insert(round, operation);
-        self.ask(round, self.seat.peers());
         self.alarms.set(now, round);
         round
     }

@@ -43,6 +43,7 @@ pub(crate) fn recover(
         incarnation,
         registers,
         settled: Default::default(),
+        storing: Default::default(),
         durable: effects.last(),
         own: VecDeque::new(),
         outbox: Outbox::new(seat.peers()),

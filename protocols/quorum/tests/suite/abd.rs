@@ -77,6 +77,26 @@ fn a_large_value_is_fetched_once_after_each_write() {
 }
 
 #[test]
+fn reads_share_the_write_back_of_a_large_value() {
+    let (mut cluster, sent) = (cluster(), Rc::new(Cell::new(0)));
+    cluster.disconnected.insert(NodeId(1));
+    write(&mut cluster, 0, 6, &[1; 4096]);
+    cluster.disconnected = NodeSet::from_iter([NodeId(2)]);
+    let counted = Rc::clone(&sent);
+    cluster.network = Box::new(move |_, to, message: Message| {
+        let stores =
+            message.steps.iter().filter(|step| to == NodeId(1) && matches!(step, Step::Store { .. }));
+        counted.set(counted.get() + stores.count());
+        Some(message)
+    });
+    (1..=3).for_each(|sequence| cluster.members[0].ask(8, sequence, GET));
+    deliver_all(&mut cluster);
+    assert!(cluster.members[0].take_answers().is_empty(), "only one reachable disk holds the value");
+    cluster.settle();
+    assert_eq!((cluster.members[0].take_answers().len(), sent.get()), (3, 1));
+}
+
+#[test]
 fn a_write_is_acknowledged_when_it_is_durable_at_a_write_quorum() {
     let mut cluster = cluster();
     open(&mut cluster, 0, 7);
