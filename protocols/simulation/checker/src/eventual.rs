@@ -13,13 +13,14 @@ mod last_writer;
 mod ranges;
 mod siblings;
 
+use std::collections::HashSet;
 use std::ops::Range;
 
 use rayon::prelude::*;
 
 use self::last_writer::LastWriter;
 use self::siblings::{Replacements, Siblings};
-use crate::NEVER_NS;
+use crate::{ABSENT, NEVER_NS};
 
 /// Upper ends of the classes of [`Staleness::by_age`], in nanoseconds.
 pub const AGES_NS: [u64; 6] = [1_000_000, 2_000_000, 5_000_000, 10_000_000, 50_000_000, u64::MAX];
@@ -64,12 +65,15 @@ pub struct History {
     /// The values of all reads.
     found: Vec<u64>,
     possible: Vec<(u64, u64)>,
+    /// The ids of the deletions that have one.
+    deletions: HashSet<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Read {
     key: u64,
     sent_ns: u64,
+    answered_ns: u64,
     /// The place of its values in [`History::found`], and their number.
     first: usize,
     count: usize,
@@ -164,9 +168,22 @@ impl History {
 
     /// Adds a read that was answered: no value if the key was absent, several if the store keeps siblings.
     pub fn read(&mut self, key: u64, sent_ns: u64, values: impl IntoIterator<Item = u64>) {
-        let first = self.found.len();
+        self.read_during(key, sent_ns..NEVER_NS, values);
+    }
+
+    /// The same with the time of its answer. No deletion that was sent later explains what it lacks.
+    #[doc(hidden)]
+    pub fn read_during(&mut self, key: u64, time_ns: Range<u64>, values: impl IntoIterator<Item = u64>) {
+        let (first, Range { start: sent_ns, end: answered_ns }) = (self.found.len(), time_ns);
         self.found.extend(values);
-        self.reads.push(Read { key, sent_ns, first, count: self.found.len() - first });
+        self.reads.push(Read { key, sent_ns, answered_ns, first, count: self.found.len() - first });
+    }
+
+    /// Adds a deletion that has a unique id in place of a value. Replacements name it by that id.
+    #[doc(hidden)]
+    pub fn delete(&mut self, deletion: Write) {
+        self.deletions.insert(deletion.value);
+        self.writes.push(deletion);
     }
 
     /// Adds a replacement that the store may or may not have made, such as one that only a retry has asked for.
@@ -205,7 +222,7 @@ impl History {
             let (of_writes, of_reads);
             (of_writes, writes) = writes.split_at(writes.iter().take_while(|write| write.key == key).count());
             (of_reads, reads) = reads.split_at(reads.iter().take_while(|read| read.key == key).count());
-            Key::new(of_writes, of_reads, &self.found).check(&order, window_ns, &mut details);
+            Key::new(of_writes, of_reads, &self).check(&order, window_ns, &mut details);
         }
         details
     }
@@ -222,19 +239,29 @@ struct Key<'a> {
     /// In the order of their acknowledgements, which gives them their numbers. Those without one come last.
     writes: &'a [Write],
     acknowledged: usize,
-    /// Each value with the number of its write, sorted. Of the deletions, the last to take effect comes last.
+    /// Each value with the number of its write, sorted.
     numbers: Vec<(u64, usize)>,
+    /// The numbers of the deletions, in the order in which they were sent.
+    deletions: Vec<usize>,
     /// In the order in which they were sent.
     reads: &'a [Read],
     found: &'a [u64],
 }
 
 impl<'a> Key<'a> {
-    fn new(writes: &'a [Write], reads: &'a [Read], found: &'a [u64]) -> Self {
+    fn new(writes: &'a [Write], reads: &'a [Read], history: &'a History) -> Self {
         let mut numbers = Vec::from_iter(writes.iter().enumerate().map(|(number, it)| (it.value, number)));
-        numbers.sort_unstable_by_key(|(value, number)| (*value, writes[*number].effective_ns()));
+        numbers.sort_unstable();
+        let deletes = |write: &Write| write.value == ABSENT || history.deletions.contains(&write.value);
+        let mut deletions = Vec::from_iter((0..writes.len()).filter(|number| deletes(&writes[*number])));
+        deletions.sort_unstable_by_key(|number| writes[*number].sent_ns);
         let acknowledged = writes.partition_point(|write| write.acknowledged_ns != NEVER_NS);
-        Self { writes, acknowledged, numbers, reads, found }
+        Self { writes, acknowledged, numbers, deletions, reads, found: &history.found }
+    }
+
+    /// How many deletions were sent before a read was answered.
+    fn deletions_before(&self, read: &Read) -> usize {
+        self.deletions.partition_point(|number| self.writes[*number].sent_ns <= read.answered_ns)
     }
 
     fn acknowledged(&self) -> &'a [Write] {
@@ -254,25 +281,24 @@ impl<'a> Key<'a> {
         }
         let Some(&Write { key, acknowledged_ns, .. }) = self.acknowledged().last() else { return };
         let last_read = self.reads.last().filter(|read| read.sent_ns >= acknowledged_ns);
-        let last_found = last_read.map(|read| read.values(self.found));
-        details.findings.unread_keys += u64::from(last_found.is_none());
+        details.findings.unread_keys += u64::from(last_read.is_none());
         match order {
             Order::Time { skew_ns } => {
                 let mut last_writer = LastWriter::new(self, *skew_ns);
-                if let Some(found) = last_found {
-                    last_writer.lost(found).for_each(|write| details.findings.lost.add(key, write.value));
+                if let Some(read) = last_read {
+                    last_writer.lost(read).for_each(|write| details.findings.lost.add(key, write.value));
                 }
-                self.add_lags(window_ns, details, |before, _, found| last_writer.missed(before, found));
+                self.add_lags(window_ns, details, |before, read| last_writer.missed(before, read));
             }
             Order::Replacements(replacements) => {
                 let mut siblings = Siblings::new(self, replacements);
-                if let Some(found) = last_found {
-                    siblings.lost(found).for_each(|write| details.findings.lost.add(key, write.value));
-                    siblings.returned(found).into_iter().for_each(|value| details.returned.add(key, value));
+                if let Some(read) = last_read {
+                    siblings.lost(read).for_each(|write| details.findings.lost.add(key, write.value));
+                    siblings.returned(read, NEVER_NS).for_each(|value| details.returned.add(key, value));
                 }
                 match siblings.followed() {
-                    Some(followed) => self.add_lags(window_ns, details, |before, sent_ns, found| {
-                        siblings.missed(&followed, before, sent_ns, found)
+                    Some(followed) => self.add_lags(window_ns, details, |before, read| {
+                        siblings.missed(&followed, before, read)
                     }),
                     None => details.unjudged_keys += 1,
                 }
@@ -280,17 +306,17 @@ impl<'a> Key<'a> {
         }
     }
 
-    /// `missed` is given the number of writes that were acknowledged before a read, its time and its values.
+    /// `missed` is given the number of writes that were acknowledged before a read, and that read.
     fn add_lags(
         &self,
         window_ns: &Range<u64>,
         details: &mut Details,
-        mut missed: impl FnMut(usize, u64, &[u64]) -> usize,
+        mut missed: impl FnMut(usize, &Read) -> usize,
     ) {
         for read in self.reads {
             let before = self.acknowledged().partition_point(|write| write.acknowledged_ns < read.sent_ns);
             let Some(last) = self.writes[..before].last() else { continue };
-            let missed = missed(before, read.sent_ns, read.values(self.found)) as u64;
+            let missed = missed(before, read) as u64;
             let lag = Lag { age_ns: read.sent_ns - last.acknowledged_ns, missed };
             details.findings.staleness.add(read, lag);
             if window_ns.contains(&read.sent_ns) {

@@ -1,16 +1,18 @@
 //! One key of a store that keeps concurrent values side by side.
 //!
-//! A read reflects the values that it found, what those replaced, and so on. A deletion leaves nothing to find,
-//! and a read has no end in the history. So what any deletion replaced is never missed. Instead, a read misses
-//! the deletions if all were acknowledged before it, and it still finds such a value.
+//! A read reflects the values that it found, what those replaced, and so on. A deletion leaves nothing to find.
+//! So a read reflects each deletion that was sent before its answer. It is still stale if it finds a value that
+//! was replaced before it was sent.
+//!
+//! The deletions of a key that have no id count as one, from the first sending to the last acknowledgement.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 use std::ops::Range;
 
 use rayon::prelude::*;
 
 use super::ranges::Ranges;
-use super::{Key, Write};
+use super::{Key, Read, Write};
 use crate::{ABSENT, NEVER_NS};
 
 /// The ranges that the sets of one key may have, beside [`RANGES_PER_WRITE`]. They take 128 MiB.
@@ -52,50 +54,59 @@ impl Backward {
 /// Writes are named by their numbers in the key.
 pub(super) struct Siblings<'a> {
     key: &'a Key<'a>,
-    replacements: &'a Replacements,
     /// The writes that each one replaced: its part of `edges` ends at its entry of `ends`.
     edges: Vec<usize>,
     ends: Vec<usize>,
-    /// The deletions, and the writes that they replaced.
-    removed: Vec<usize>,
-    /// When the last deletion was acknowledged.
-    deleted_ns: u64,
+    /// When each was first known to be replaced.
+    replaced_ns: Vec<u64>,
     parts: Vec<Range<usize>>,
 }
 
-/// For each write, those that it follows and itself; and the same for all of `removed`.
 pub(super) struct Followed {
+    /// For each write, those that it follows and itself.
     by_write: Vec<Ranges>,
-    removed: Ranges,
+    /// The same for each deletion, together with all that were sent before it.
+    removed: Vec<Ranges>,
 }
 
 impl<'a> Siblings<'a> {
     pub(super) fn new(key: &'a Key<'a>, replacements: &'a Replacements) -> Self {
-        let (mut edges, mut ends, mut removed) = (Vec::new(), Vec::new(), Vec::new());
-        let last_deletion = key.writes.iter().rfind(|write| write.value == ABSENT);
+        let has_no_id = |number: &usize| key.writes[*number].value == ABSENT;
+        let first_without_id = key.deletions.iter().copied().find(has_no_id);
+        let (mut edges, mut ends) = (Vec::new(), Vec::new());
+        let mut replaced_ns = vec![NEVER_NS; key.writes.len()];
         for (number, write) in key.writes.iter().enumerate() {
-            for pairs in [&replacements.certain, &replacements.possible] {
-                edges.extend(pairs.replaced_by(write.value).filter_map(|value| key.number_of(value)));
+            let (first_edge, mut certain_ns) = (edges.len(), write.acknowledged_ns);
+            edges.extend(replacements.certain.replaced_by(write.value).filter_map(|it| key.number_of(it)));
+            if first_without_id == Some(number) {
+                let is_deleted = |other: &usize| replacements.deleted.contains(&key.writes[*other].value);
+                edges.extend((0..key.writes.len()).filter(is_deleted));
+                certain_ns =
+                    key.writes[(0..key.writes.len()).rfind(has_no_id).unwrap_or(number)].acknowledged_ns;
             }
+            for earlier in &edges[first_edge..] {
+                replaced_ns[*earlier] = certain_ns.min(replaced_ns[*earlier]);
+            }
+            edges.extend(replacements.possible.replaced_by(write.value).filter_map(|it| key.number_of(it)));
             ends.push(edges.len());
-            if write.value == ABSENT || last_deletion.is_some() && replacements.deleted.contains(&write.value)
-            {
-                removed.push(number);
-            }
         }
-        let deleted_ns = last_deletion.map_or(NEVER_NS, |write| write.acknowledged_ns);
-        Self { key, replacements, edges, ends, removed, deleted_ns, parts: Vec::new() }
+        Self { key, edges, ends, replaced_ns, parts: Vec::new() }
     }
 
     fn replaced_by(&self, write: usize) -> &[usize] {
         &self.edges[write.checked_sub(1).map_or(0, |before| self.ends[before])..self.ends[write]]
     }
 
+    fn found_by(&self, read: &Read) -> impl Iterator<Item = usize> + use<'a> {
+        let key = self.key;
+        read.values(key.found).iter().filter_map(|value| key.number_of(*value))
+    }
+
     /// The acknowledged writes that a last read does not reflect.
-    pub(super) fn lost(&self, found: &[u64]) -> impl Iterator<Item = &'a Write> + use<'a> {
+    pub(super) fn lost(&self, read: &Read) -> impl Iterator<Item = &'a Write> + use<'a> {
         let mut is_followed = vec![false; self.key.writes.len()];
-        let mut next = self.removed.clone();
-        next.extend(found.iter().filter_map(|value| self.key.number_of(*value)));
+        let mut next = self.key.deletions[..self.key.deletions_before(read)].to_vec();
+        next.extend(self.found_by(read));
         while let Some(write) = next.pop() {
             if !std::mem::replace(&mut is_followed[write], true) {
                 next.extend(self.replaced_by(write));
@@ -104,20 +115,10 @@ impl<'a> Siblings<'a> {
         self.key.acknowledged().iter().zip(is_followed).filter(|(_, is_followed)| !is_followed).map(|it| it.0)
     }
 
-    /// The values of a last read that an acknowledged write has certainly replaced.
-    pub(super) fn returned(&self, found: &[u64]) -> Vec<u64> {
-        let mut replaced = BTreeSet::new();
-        let is_found = BTreeSet::from_iter(found);
-        for write in self.key.acknowledged() {
-            replaced.extend(
-                self.replacements.certain.replaced_by(write.value).filter(|it| is_found.contains(it)),
-            );
-        }
-        let has_returned = |value: &u64| {
-            replaced.contains(value)
-                || self.deleted_ns != NEVER_NS && self.replacements.deleted.contains(value)
-        };
-        found.iter().copied().filter(has_returned).collect()
+    /// The values of a read that were certainly replaced before this time.
+    pub(super) fn returned(&self, read: &Read, time_ns: u64) -> impl Iterator<Item = u64> {
+        let returned = self.found_by(read).filter(move |write| self.replaced_ns[*write] < time_ns);
+        returned.map(|write| self.key.writes[write].value)
     }
 
     /// `None` if the sets would take too much memory.
@@ -125,6 +126,7 @@ impl<'a> Siblings<'a> {
         let (order, has_cycle) = self.earlier_first();
         let mut by_write = vec![Ranges::default(); order.len()];
         let (mut parts, mut ranges) = (Vec::new(), 0);
+        let ranges_max = RANGES_MAX + RANGES_PER_WRITE * order.len();
         loop {
             let mut has_grown = false;
             for &write in &order {
@@ -134,7 +136,7 @@ impl<'a> Siblings<'a> {
                 }
                 let set = Ranges::union(&mut parts);
                 ranges = ranges + set.parts().len() - by_write[write].parts().len();
-                if ranges > RANGES_MAX + RANGES_PER_WRITE * order.len() {
+                if ranges > ranges_max {
                     return None;
                 }
                 has_grown |= set != by_write[write];
@@ -144,10 +146,18 @@ impl<'a> Siblings<'a> {
                 break;
             }
         }
-        for write in &self.removed {
-            parts.extend_from_slice(by_write[*write].parts());
+        let mut removed: Vec<Ranges> = Vec::new();
+        for deletion in &self.key.deletions {
+            parts.extend_from_slice(removed.last().map_or(&[], Ranges::parts));
+            parts.extend_from_slice(by_write[*deletion].parts());
+            let set = Ranges::union(&mut parts);
+            ranges += set.parts().len();
+            if ranges > ranges_max {
+                return None;
+            }
+            removed.push(set);
         }
-        Some(Followed { by_write, removed: Ranges::union(&mut parts) })
+        Some(Followed { by_write, removed })
     }
 
     /// The writes, each after those that it replaced; and whether there is no such order. Two writes that are sent
@@ -179,19 +189,13 @@ impl<'a> Siblings<'a> {
     }
 
     /// How many of the first `before` acknowledged writes a read does not reflect.
-    pub(super) fn missed(
-        &mut self,
-        followed: &Followed,
-        before: usize,
-        sent_ns: u64,
-        found: &[u64],
-    ) -> usize {
-        self.parts.extend_from_slice(followed.removed.parts());
-        for write in found.iter().filter_map(|value| self.key.number_of(*value)) {
+    pub(super) fn missed(&mut self, followed: &Followed, before: usize, read: &Read) -> usize {
+        let removed = followed.removed[..self.key.deletions_before(read)].last();
+        self.parts.extend_from_slice(removed.map_or(&[], Ranges::parts));
+        for write in self.found_by(read) {
             self.parts.extend_from_slice(followed.by_write[write].parts());
         }
-        let misses_deletion =
-            self.deleted_ns < sent_ns && found.iter().any(|value| self.replacements.deleted.contains(value));
-        before - Ranges::union(&mut self.parts).count_below(before) + usize::from(misses_deletion)
+        let is_outdated = removed.is_some() && self.returned(read, read.sent_ns).next().is_some();
+        (before - Ranges::union(&mut self.parts).count_below(before)).max(is_outdated.into())
     }
 }

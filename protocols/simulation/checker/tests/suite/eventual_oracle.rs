@@ -1,6 +1,7 @@
 //! The check of eventually consistent histories agrees with its definition, on random histories of one busy key.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use qlab_checker::eventual::{Conflicts, History, Write};
 use qlab_checker::{ABSENT, NEVER_NS};
@@ -11,21 +12,26 @@ const SKEW_NS: u64 = 3;
 
 struct Drawn {
     writes: Vec<Write>,
-    /// When each was sent, and its values. The last one follows all writes.
-    reads: Vec<(u64, Vec<u64>)>,
+    /// The ids of the deletions, or `ABSENT` if they have none.
+    deletions: BTreeSet<u64>,
+    /// When each ran, and its values. The last one follows all writes.
+    reads: Vec<(Range<u64>, Vec<u64>)>,
     replacements: Vec<(u64, u64)>,
 }
 
 /// Writes mostly replace their neighbours, and reads mostly find recent ones.
 fn draw(seed: u64) -> Drawn {
     let chance = &mut Pcg64::seed_from_u64(seed);
-    let (count, deletes) = (chance.random_range(1..150_u64), chance.random_ratio(1, 4));
-    let (mut writes, mut replacements) = (Vec::new(), Vec::new());
+    let (count, deletes) = (chance.random_range(1..150_u64), chance.random_ratio(1, 2));
+    let has_ids = chance.random_ratio(2, 3);
+    let (mut writes, mut replacements, mut deletions) = (Vec::new(), Vec::new(), BTreeSet::new());
     for number in 0..count {
         let sent_ns = 10 * number + chance.random_range(0..10);
         let acknowledged_ns =
             if chance.random_ratio(1, 20) { NEVER_NS } else { sent_ns + chance.random_range(1..40) };
-        let value = if deletes && chance.random_ratio(1, 20) { ABSENT } else { number };
+        let is_deletion = deletes && chance.random_ratio(1, 12);
+        let value = if is_deletion && !has_ids { ABSENT } else { number };
+        deletions.extend(is_deletion.then_some(value));
         writes.push(Write { key: 0, value, sent_ns, acknowledged_ns, seen_ns: NEVER_NS });
         for other in number.saturating_sub(3)..count.min(number + 2) {
             if other != number && chance.random_bool(if other < number { 0.7 } else { 0.05 }) {
@@ -39,28 +45,33 @@ fn draw(seed: u64) -> Drawn {
     for at in (0..count).step_by(3).chain([count + 5]) {
         let reach = if chance.random_ratio(1, 5) { 150 } else { 7 };
         let found = (0..chance.random_range(0..4)).map(|_| at.saturating_sub(chance.random_range(0..reach)));
-        reads.push((10 * at, Vec::from_iter(BTreeSet::from_iter(found.filter(is_written)))));
+        let found =
+            BTreeSet::from_iter(found.filter(|value| is_written(value) && !deletions.contains(value)));
+        reads.push((10 * at..10 * at + chance.random_range(1..40), Vec::from_iter(found)));
     }
-    Drawn { writes, reads, replacements }
+    Drawn { writes, deletions, reads, replacements }
 }
 
 impl Drawn {
-    fn deletions(&self) -> impl Iterator<Item = &Write> {
-        self.writes.iter().filter(|write| write.value == ABSENT)
+    fn deletions_until(&self, time_ns: u64) -> Vec<Write> {
+        let is_sent = |write: &Write| self.deletions.contains(&write.value) && write.sent_ns <= time_ns;
+        self.writes.iter().copied().filter(is_sent).collect()
     }
 
     /// The writes that were acknowledged before a read, and that it does not reflect.
-    fn missed(&self, has_siblings: bool, sent_ns: u64, found: &[u64]) -> u64 {
-        let before = self.writes.iter().filter(|write| write.acknowledged_ns < sent_ns);
+    fn missed(&self, has_siblings: bool, time_ns: &Range<u64>, found: &[u64]) -> u64 {
+        let before = self.writes.iter().filter(|write| write.acknowledged_ns < time_ns.start);
+        let deletions = self.deletions_until(time_ns.end);
         if !has_siblings {
-            let is_found = |it: &&Write| found.contains(&it.value) || found.is_empty() && it.value == ABSENT;
+            let is_found =
+                |it: &&Write| found.contains(&it.value) || found.is_empty() && deletions.contains(it);
             let may_follow =
                 |it: &Write, write: &Write| it.acknowledged_ns.saturating_add(SKEW_NS) >= write.sent_ns;
             let is_missed =
                 |write: &&Write| !self.writes.iter().filter(is_found).any(|it| may_follow(it, write));
             return before.filter(is_missed).count() as u64;
         }
-        let mut next = Vec::from_iter(found.iter().copied().chain(self.deletions().map(|_| ABSENT)));
+        let mut next = Vec::from_iter(found.iter().copied().chain(deletions.iter().map(|it| it.value)));
         let mut reflected = BTreeSet::new();
         while let Some(value) = next.pop() {
             if reflected.insert(value) {
@@ -70,15 +81,12 @@ impl Drawn {
         before.filter(|write| !reflected.contains(&write.value)).count() as u64
     }
 
-    /// Whether a deletion has removed the value, and all were acknowledged before this time.
-    fn is_deleted(&self, value: u64, time_ns: u64) -> bool {
-        self.replacements.contains(&(value, ABSENT))
-            && self.deletions().all(|it| it.acknowledged_ns < time_ns)
-    }
-
-    fn is_replaced(&self, value: u64) -> bool {
-        let mut puts = self.writes.iter().filter(|it| it.value != ABSENT && it.acknowledged_ns != NEVER_NS);
-        puts.any(|put| self.replacements.contains(&(value, put.value))) || self.is_deleted(value, NEVER_NS)
+    /// Whether a write that was acknowledged before this time has replaced the value.
+    fn is_replaced(&self, value: u64, time_ns: u64) -> bool {
+        let is_acknowledged = |later: u64| {
+            self.writes.iter().filter(|it| it.value == later).all(|it| it.acknowledged_ns < time_ns)
+        };
+        self.replacements.iter().any(|(earlier, later)| *earlier == value && is_acknowledged(*later))
     }
 }
 
@@ -87,18 +95,23 @@ fn stale_reads_lost_writes_and_returned_values_are_those_of_the_definition() {
     let (mut all_stale, mut all_reads) = (0, 0);
     for (seed, has_siblings) in (0..200).flat_map(|seed| [(seed, false), (seed, true)]) {
         let (drawn, mut history) = (draw(seed), History::default());
-        drawn.writes.iter().for_each(|write| history.write(*write));
+        for write in drawn.writes.iter().copied() {
+            let has_id = write.value != ABSENT && drawn.deletions.contains(&write.value);
+            if has_id { history.delete(write) } else { history.write(write) }
+        }
         let (mut stale, mut missed) = (0, 0);
-        for (sent_ns, found) in &drawn.reads {
-            history.read(0, *sent_ns, found.iter().copied());
-            let misses_deletion =
-                has_siblings && found.iter().any(|value| drawn.is_deleted(*value, *sent_ns));
-            let count = drawn.missed(has_siblings, *sent_ns, found) + u64::from(misses_deletion);
+        for (time_ns, found) in &drawn.reads {
+            history.read_during(0, time_ns.clone(), found.iter().copied());
+            let is_outdated = has_siblings
+                && !drawn.deletions_until(time_ns.end).is_empty()
+                && found.iter().any(|value| drawn.is_replaced(*value, time_ns.start));
+            let count = drawn.missed(has_siblings, time_ns, found).max(is_outdated.into());
             (stale, missed) = (stale + u64::from(count > 0), missed + count);
         }
         let (last_ns, last) = drawn.reads.last().unwrap();
-        let returned = last.iter().filter(|value| has_siblings && drawn.is_replaced(**value)).count() as u64;
-        let lost = drawn.missed(has_siblings, *last_ns, last) + returned;
+        let returned =
+            last.iter().filter(|value| has_siblings && drawn.is_replaced(**value, NEVER_NS)).count() as u64;
+        let lost = drawn.missed(has_siblings, last_ns, last) + returned;
         let conflicts = match has_siblings {
             true => Conflicts::Siblings { replacements: drawn.replacements },
             false => Conflicts::LastWriterWins { skew_ns: SKEW_NS },
