@@ -30,6 +30,7 @@
 mod audit;
 mod clocks;
 mod complete;
+mod deletions;
 mod distances;
 mod draft;
 mod duration;
@@ -78,6 +79,7 @@ pub(crate) use groups::SEGMENT_BYTES_MIN;
 pub(crate) use hosts::CONTROLLER;
 pub(crate) use load::CLOSED_LOOP_PER_S;
 pub use load::Load;
+pub(crate) use machine::FAILED_TRIES;
 pub use machine::Machine;
 pub(crate) use max_rate::RATE_PER_S_MIN;
 pub use outside::BETWEEN_NODES;
@@ -253,12 +255,16 @@ impl Plan {
 
     /// The meanings of the counters that the systems declare, by system and name.
     pub fn counters(&self) -> BTreeMap<String, BTreeMap<String, String>> {
-        let systems =
-            self.points.iter().map(|point| point.system).filter(|system| !system.counters().is_empty());
-        let meanings = |system: System| {
-            system.counters().iter().map(|it| (it.name.to_owned(), it.meaning.to_owned())).collect()
-        };
-        systems.map(|system| (system.name().to_owned(), meanings(system))).collect()
+        let mut by_system: BTreeMap<String, BTreeMap<String, String>> = BTreeMap::new();
+        for point in &self.points {
+            for counter in
+                point.system.counters().iter().chain(point.machine.tries().then_some(&FAILED_TRIES))
+            {
+                let meanings = by_system.entry(point.system.name().to_owned()).or_default();
+                meanings.insert(counter.name.to_owned(), counter.meaning.to_owned());
+            }
+        }
+        by_system
     }
 
     /// The largest number of replicas that are started to serve clients.

@@ -22,6 +22,11 @@ pub fn builtin() -> Registry {
     Registry { systems: entry::builtin().into_iter().zip(Hooks::builtin()).collect() }
 }
 
+/// Whether a system is one of those.
+pub(crate) fn is_builtin(name: &str) -> bool {
+    entry::builtin().iter().any(|entry| entry.about.name == name)
+}
+
 impl Registry {
     /// Adds a protocol.
     ///

@@ -30,7 +30,7 @@ const CHUNK_OPERATIONS: usize = 64 << 10;
 pub enum Kind {
     /// Read a key.
     Get,
-    /// Store a value.
+    /// Store a value, or delete the key: then the value is [`ABSENT`].
     Put,
     /// Store a value if the present one is as expected.
     CompareAndSet,
@@ -73,7 +73,7 @@ pub struct Operation {
     /// no generator wrote. For an acquisition, its token.
     pub value: u64,
     /// The id of the value that a compare-and-set expects, or [`ABSENT`]. For an acquisition, the time until which its holder
-    /// relied on the lock. 0 otherwise.
+    /// relied on the lock. For a deletion, an id that no value has. 0 otherwise.
     pub expected: u64,
     /// The key's or the lock's number.
     pub key: u32,

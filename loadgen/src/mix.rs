@@ -53,6 +53,9 @@ pub struct Mix {
     /// Share of the operations that write a new key.
     #[serde(default)]
     insert_fraction: f64,
+    /// Share of the operations that delete their key. They are measured as writes.
+    #[serde(default)]
+    delete_fraction: f64,
 }
 
 /// A mix that cannot be parsed.
@@ -76,7 +79,26 @@ impl Mix {
         // The sum of shares that were divided by their total may be rounded up.
         let fit =
             shares.iter().all(|share| (0.0..=1.0).contains(share)) && shares.iter().sum::<f64>() < 1.0 + 1e-9;
-        fit.then_some(Self { read_fraction, modify_fraction, insert_fraction })
+        fit.then_some(Self { read_fraction, modify_fraction, insert_fraction, delete_fraction: 0.0 })
+    }
+
+    /// The same with this share of all operations as deletions, in place of writes; `None` if there are fewer writes, or inserts.
+    #[must_use]
+    pub fn with_deletions(self, delete_fraction: f64) -> Option<Self> {
+        let fit = Self::of(self.read_fraction, self.modify_fraction, delete_fraction).is_some();
+        (fit && self.insert_fraction == 0.0).then_some(Self { delete_fraction, ..self })
+    }
+
+    /// Share of deletions.
+    #[must_use]
+    pub const fn delete_fraction(self) -> f64 {
+        self.delete_fraction
+    }
+
+    /// The share of deletions among the operations of the class [`Class::Write`].
+    pub(crate) fn deletions_of_writes(self) -> f64 {
+        let writes = 1.0 - self.read_fraction - self.modify_fraction;
+        self.delete_fraction / writes.max(f64::MIN_POSITIVE)
     }
 
     /// The YCSB workload of this letter (Cooper et al., SoCC 2010, Table 2); `None` for `e`, which scans, and others.
@@ -144,9 +166,13 @@ impl FromStr for Mix {
 
 impl fmt::Display for Mix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { read_fraction, modify_fraction, insert_fraction } = self;
+        let Self { read_fraction, modify_fraction, insert_fraction, delete_fraction } = self;
         match ['d', 'f'].into_iter().find(|letter| Self::ycsb(*letter) == Some(*self)) {
             Some(letter) => write!(f, "{letter}"),
+            None if *delete_fraction > 0.0 => write!(
+                f,
+                "{read_fraction} reads, {modify_fraction} read-modify-writes, {delete_fraction} deletions"
+            ),
             None if modify_fraction + insert_fraction == 0.0 => write!(f, "{read_fraction}"),
             None => write!(
                 f,

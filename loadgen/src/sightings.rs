@@ -5,12 +5,14 @@
 //! sessions have read and written. Nothing replaces the writes of another generator if the load has no
 //! reads. So generators that share such a load divide its keys, and each takes the arrivals of its own.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use qlab_causality::context::{ClientContext, Reading};
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
-use crate::history::FOREIGN;
+use crate::history::{FOREIGN, NEVER};
 use crate::values::Values;
 
 /// A read and the values that it found.
@@ -20,8 +22,17 @@ pub struct Sighting {
     pub key: u32,
     /// When it was first sent.
     pub sent_ns: u64,
+    answered_ns: u64,
     first: usize,
     count: usize,
+}
+
+impl Sighting {
+    /// From its sending to its answer, or to [`NEVER`] if that time is not known.
+    #[must_use]
+    pub const fn time_ns(&self) -> Range<u64> {
+        self.sent_ns..self.answered_ns
+    }
 }
 
 /// All reads, and the values that each write replaced.
@@ -47,9 +58,13 @@ pub struct Replacement {
 impl Sightings {
     /// Records a read.
     pub fn saw(&mut self, key: u32, sent_ns: u64, values: impl Iterator<Item = u64>) {
-        let first = self.values.len();
+        self.saw_during(key, sent_ns..NEVER, values);
+    }
+
+    fn saw_during(&mut self, key: u32, time_ns: Range<u64>, values: impl Iterator<Item = u64>) {
+        let (first, Range { start: sent_ns, end: answered_ns }) = (self.values.len(), time_ns);
         self.values.extend(values);
-        self.reads.push(Sighting { key, sent_ns, first, count: self.values.len() - first });
+        self.reads.push(Sighting { key, sent_ns, answered_ns, first, count: self.values.len() - first });
     }
 
     /// Records that the write of one value replaces another value.
@@ -62,7 +77,7 @@ impl Sightings {
         other
             .reads
             .iter()
-            .for_each(|read| self.saw(read.key, read.sent_ns, other.values(read).iter().copied()));
+            .for_each(|read| self.saw_during(read.key, read.time_ns(), other.values(read).iter().copied()));
         self.uncertain.extend(other.uncertain.iter().map(|place| self.replacements.len() + place));
         self.replacements.extend(&other.replacements);
     }
@@ -132,15 +147,22 @@ impl Contexts {
     ) -> Option<Option<u64>> {
         let Reading { context, values } = Reading::decode(Bytes::copy_from_slice(bytes)).ok()?;
         let ids = || values.iter().map(|value| written.id(value).unwrap_or(FOREIGN));
-        self.sightings.saw(key, sent_ns, ids());
+        self.sightings.saw_during(key, sent_ns..now_ns, ids());
         let known = self.keys.entry(key).or_default();
         known.context.add_read(&context);
         ids().for_each(|id| cover(&mut known.current, id, now_ns));
         Some(ids().max())
     }
 
-    /// Appends the payload of a put to `bytes`: the context of the key, and the value.
-    pub(crate) fn update(&mut self, key: u32, id: u64, is_retry: bool, value: &[u8], bytes: &mut Vec<u8>) {
+    /// Appends the payload of a put to `bytes`: the context of the key, and the value unless it deletes.
+    pub(crate) fn update(
+        &mut self,
+        key: u32,
+        id: u64,
+        is_retry: bool,
+        value: Option<&[u8]>,
+        bytes: &mut Vec<u8>,
+    ) {
         let known = self.keys.entry(key).or_default();
         // A write that is sent again may have been read already. It does not replace itself.
         let covered = known.current.iter().map(|value| (value, !is_retry));
@@ -150,7 +172,7 @@ impl Contexts {
                 self.sightings.replaced(value.id, id);
             }
         }
-        known.context.put(bytes, Some(value));
+        known.context.put(bytes, value);
     }
 
     /// A put that was first sent at `sent_ns` was acknowledged, with this number in its outcome.
@@ -204,7 +226,7 @@ mod tests {
     /// Number of writes of replica 0 that the context of the next put of key 1 covers.
     fn covered(contexts: &mut Contexts, id: u64) -> usize {
         let mut bytes = Vec::new();
-        contexts.update(1, id, false, b"value", &mut bytes);
+        contexts.update(1, id, false, Some(b"value"), &mut bytes);
         let context = Put::decode(bytes.into()).unwrap().context;
         (1..10).filter(|count| context.covers(Dot { node: NodeId(0), count: *count })).count()
     }
@@ -240,7 +262,7 @@ mod tests {
         let mut contexts = Contexts::default();
         contexts.wrote(1, 7, 10, 20, 1 << 16);
         contexts.wrote(1, 8, 10, 20, 3 << 16);
-        [false, true].into_iter().for_each(|is_retry| contexts.update(1, 9, is_retry, b"", &mut Vec::new()));
+        [false, true].into_iter().for_each(|is_retry| contexts.update(1, 9, is_retry, None, &mut Vec::new()));
         let mut sightings = contexts.into_sightings();
         sightings.append(&sightings.clone());
         let certainty =

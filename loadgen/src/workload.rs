@@ -24,3 +24,14 @@ pub struct LockLoad {
     /// Every n-th holder dies while it holds its lock, which becomes free when the lease ends; `None` for no deaths.
     pub deaths_every: Option<NonZeroU64>,
 }
+
+/// What an operation does if its lock is held.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Acquisition {
+    /// It waits in the lock's queue.
+    #[default]
+    Queue,
+    /// It ends without the lock.
+    Try,
+}

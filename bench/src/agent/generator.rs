@@ -18,6 +18,7 @@ use qlab_loadgen::targets::Reach;
 use qlab_loadgen::targets::quic::Quic;
 use qlab_loadgen::targets::typed::{Errors, Typed};
 use qlab_loadgen::targets::voting::Voting;
+use qlab_loadgen::workload::Acquisition;
 use qlab_node::keys::Credentials;
 use qlab_os::model;
 use qlab_products::contact;
@@ -59,6 +60,7 @@ pub struct Load {
     pub portion: Portion,
     /// The interval for which it gathers them.
     pub(crate) gather_ns: Option<NonZeroU64>,
+    pub(crate) acquisition: Acquisition,
     /// How its clients notice a failure.
     pub(crate) failover: Failover,
     /// Whether it is offered in turns.
@@ -173,6 +175,7 @@ impl Load {
             audit: self.audit.clone(),
             portion: self.portion.clone(),
             gather_ns: self.gather_ns,
+            acquisition: self.acquisition,
             turns,
         };
         match &self.target {

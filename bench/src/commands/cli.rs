@@ -226,6 +226,9 @@ pub struct CellArgs {
     /// kv].
     #[arg(long, value_name = "NAME", value_parser = names(MachineKind::ALL.map(MachineKind::name)))]
     pub machine: Option<String>,
+    /// What an operation does if its lock is held: queue waits for it, try ends without it [default: queue].
+    #[arg(long, value_name = "HOW,…")]
+    pub(crate) acquire: Vec<String>,
     /// Option of a protocol, such as raft.batching=true,false; each value makes a row of that system; may be given several times. An
     /// unknown name lists all.
     #[arg(long, value_name = "SYSTEM.OPTION=VALUE,…")]
@@ -250,6 +253,9 @@ pub struct CellArgs {
     /// Share of reads, 0 to 1 [default: 0].
     #[arg(long, value_name = "SHARE,…")]
     pub read_fraction: Vec<String>,
+    /// Share of the operations that delete their key, 0 to 1; they are measured as writes [default: 0].
+    #[arg(long, value_name = "SHARE,…")]
+    pub(crate) delete_fraction: Vec<String>,
     /// Number of keys that the load uses [default: 10000; for maelstrom 100].
     #[arg(long, value_name = "N")]
     pub keys: Option<String>,
@@ -515,6 +521,8 @@ impl RunArgs {
             ("groups", &cell.groups),
             ("key_distribution", &cell.key_distribution),
             ("read_fraction", &cell.read_fraction),
+            ("delete_fraction", &cell.delete_fraction),
+            ("acquire", &cell.acquire),
             ("slo", &self.slo),
             ("value_bytes", &cell.value_bytes),
             ("workload", &cell.workload),

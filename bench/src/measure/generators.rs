@@ -19,6 +19,7 @@ use qlab_loadgen::recorder::Recorder;
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
 use qlab_loadgen::share::Share;
 use qlab_loadgen::window::Window;
+use qlab_loadgen::workload::Acquisition;
 use qlab_report::Interference;
 use qlab_timed::packed::Packed;
 use tokio::sync::watch;
@@ -54,6 +55,7 @@ pub struct Generators {
     placement: Option<Placement>,
     faults: Schedule,
     gather_ns: Option<NonZeroU64>,
+    acquisition: Acquisition,
     /// How their clients notice a failure.
     pub(crate) failover: Failover,
 }
@@ -83,6 +85,7 @@ impl Generators {
             placement: trial.point.placement.clone(),
             faults: trial.point.faults.clone(),
             gather_ns: NonZeroU64::new(1000 * trial.point.gather_us),
+            acquisition: trial.point.machine.acquisition,
             failover: trial.point.failover(),
         }
     }
@@ -107,6 +110,7 @@ impl Generators {
                 audit: self.audit.clone(),
                 portion: Portion::default(),
                 gather_ns: self.gather_ns,
+                acquisition: self.acquisition,
                 failover: self.failover,
                 has_turns,
             }

@@ -21,7 +21,7 @@ use crate::measure::effects::{Loop, effects, outage, outages};
 use crate::measure::expected::{expected_cost, expected_latency};
 use crate::measure::validity::{Facts, validity};
 use crate::measure::{Measurement, busiest, sites};
-use crate::plan::{Load, objective_ns};
+use crate::plan::{FAILED_TRIES, Load, objective_ns};
 use crate::trial::Trial;
 
 /// The row of one measurement.
@@ -42,6 +42,10 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         has_small_buffers: trial.has_small_buffers(),
     });
     let has_outage = measured.strikes.is_empty() && point.is_service() && window.is_continuous();
+    let mut counters = own_counters(point.system.counters(), &window.used);
+    if point.machine.tries() {
+        counters.insert(FAILED_TRIES.name.to_owned(), recorder.total().mismatched);
+    }
     let mut cell = Cell {
         interference: measured.interference,
         memory_peak_bytes: window.used.iter().filter_map(|used| used.memory_peak_bytes).max(),
@@ -50,7 +54,7 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
             .iter()
             .filter_map(|used| used.activity)
             .reduce(|sum, one| sum.join(one, u64::saturating_add)),
-        counters: own_counters(point.system.counters(), &window.used),
+        counters,
         gossip: measured.probed.gossip,
         clock: measured.probed.clock,
         durability: measured.claims.durability.unwrap_or(point.durability),

@@ -31,7 +31,7 @@ const GENERATORS_MAX: i64 = 64;
 
 impl Point {
     /// The keys of a cell besides its name and the tables of switches.
-    pub const KEYS: [&'static str; 31] = [
+    pub const KEYS: [&'static str; 33] = [
         "system",
         "program",
         "replicas",
@@ -41,6 +41,7 @@ impl Point {
         "workload",
         "value_bytes",
         "read_fraction",
+        "delete_fraction",
         "keys",
         "key_distribution",
         "load",
@@ -59,6 +60,7 @@ impl Point {
         Machine::KEYS[0],
         Machine::KEYS[1],
         Machine::KEYS[2],
+        Machine::KEYS[3],
         Sites::KEYS[0],
         Sites::KEYS[1],
         Sites::KEYS[2],
@@ -76,6 +78,7 @@ impl Point {
             "faults" => text.split_whitespace().collect(),
             "value_bytes" if range(text).is_some() => value_sizes(value)?.to_string(),
             "workload" => Preset::read(text)?.name,
+            "acquire" => text.to_lowercase(),
             "expected" | "percent_of" | "program" | "slo" => text.clone(),
             key if Sites::KEYS.contains(&key) || key == Sites::LEADER => Sites::normal(key, text),
             key => return Scalar::typed(key, text),
@@ -100,6 +103,7 @@ impl Point {
             "workload" => self.preset = Some(Preset::read(&value.word::<String>()?)?),
             "value_bytes" => self.values = value_sizes(value)?,
             "read_fraction" => self.mix = Mix::reads(value.real((0.0, 1.0))?).expect("the share was checked"),
+            "delete_fraction" => self.delete_fraction = value.real((0.0, 1.0))?,
             "keys" => self.keys = value.whole((1, KEYS_MAX))?,
             "key_distribution" => self.key_distribution = key_distribution(&value.word::<String>()?)?,
             "load" => self.load = value.word()?,

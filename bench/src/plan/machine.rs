@@ -4,9 +4,10 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use qlab_loadgen::arrivals::Load as Offered;
-use qlab_loadgen::workload::LockLoad;
+use qlab_loadgen::workload::{Acquisition, LockLoad};
 use qlab_machines::MachineKind;
 use qlab_machines::lock::OWNERS_MAX;
+use qlab_system::Counter;
 
 use super::{Load, Point, Scalar};
 
@@ -17,6 +18,12 @@ const LEASE_MS_DEFAULT: u64 = 10_000;
 /// Range of the number of acquisitions from one death to the next.
 const DIES_EVERY: (i64, i64) = (1, i64::MAX);
 
+/// What the clients count if they do not queue.
+pub(crate) const FAILED_TRIES: Counter = Counter {
+    name: "failed_tries",
+    meaning: "operations that found their lock held, or lost it before the release; the throughput includes them",
+};
+
 /// The replicated state machine under a point's load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Machine {
@@ -26,19 +33,26 @@ pub struct Machine {
     pub(super) lease_ms: Option<u64>,
     /// Every n-th holder dies when it is granted its lock: it neither releases the lock nor renews its lease. No deaths if `None`.
     pub(super) holder_dies_every: Option<NonZeroU64>,
+    /// What an operation does if its lock is held: `queue` waits for it, `try` ends without it.
+    pub(crate) acquisition: Acquisition,
 }
 
 impl Machine {
     /// The parameters of a cell that describe its state machine.
-    pub(super) const KEYS: [&'static str; 3] = ["machine", "lease_ms", "holder_dies_every"];
+    pub(super) const KEYS: [&'static str; 4] = ["machine", "lease_ms", "holder_dies_every", "acquire"];
 
     pub(super) fn set(&mut self, key: &str, value: &Scalar) -> Result<(), String> {
         match key {
             "machine" => self.kind = value.word()?,
             "lease_ms" => self.lease_ms = Some(value.whole(LEASE_MS)?),
+            "acquire" => self.acquisition = acquisition(&value.word::<String>()?)?,
             _ => self.holder_dies_every = NonZeroU64::new(value.whole(DIES_EVERY)?),
         }
         Ok(())
+    }
+
+    pub(crate) fn tries(self) -> bool {
+        self.acquisition == Acquisition::Try
     }
 
     /// The parameters of its load, if it is the lock service.
@@ -51,16 +65,21 @@ impl Machine {
     /// none.
     pub(super) fn switches(self) -> impl Iterator<Item = (String, String)> {
         let locks = (self.kind == MachineKind::Locks).then(|| self.kind.name().to_owned());
-        let values =
-            [locks, self.lease_ms.map(|ms| ms.to_string()), self.holder_dies_every.map(|n| n.to_string())];
+        let tries = self.tries().then(|| "try".to_owned());
+        let values = [
+            locks,
+            self.lease_ms.map(|ms| ms.to_string()),
+            self.holder_dies_every.map(|n| n.to_string()),
+            tries,
+        ];
         Self::KEYS.into_iter().zip(values).filter_map(|(key, value)| Some((key.to_owned(), value?)))
     }
 
     /// Checks that the rest of a point is compatible with the state machine.
     pub(super) fn check(self, point: &Point) -> Result<(), String> {
         if self.kind == MachineKind::Kv {
-            let has_lock_parameters = self.lease_ms.is_some() || self.holder_dies_every.is_some();
-            let reason = "lease_ms and holder_dies_every can be set with machine = \"locks\" only";
+            let has_lock_parameters = self != Self::default();
+            let reason = "lease_ms, holder_dies_every and acquire can be set with machine = \"locks\" only";
             return if has_lock_parameters { Err(reason.to_owned()) } else { Ok(()) };
         }
         match point.load {
@@ -77,6 +96,11 @@ impl Machine {
     }
 }
 
+fn acquisition(name: &str) -> Result<Acquisition, String> {
+    let known = qlab_input::name(name, [("queue", Acquisition::Queue), ("try", Acquisition::Try)], |it| it.0);
+    known.map(|it| it.1).ok_or_else(|| format!("unknown way to acquire a lock {name:?}; choose queue or try"))
+}
+
 #[cfg(test)]
 mod tests {
     use crate::plan::tests::{error, plan};
@@ -86,6 +110,8 @@ mod tests {
         for (cell, reason) in [
             ("machine = \"lock\"", "there is no state machine \"lock\"; choose kv or locks"),
             ("lease_ms = 100", "with machine = \"locks\" only"),
+            ("acquire = \"try\"", "with machine = \"locks\" only"),
+            ("machine = \"locks\"\nacquire = \"spin\"", "choose queue or try"),
             ("machine = \"locks\"\nlease_ms = 1", "lease_ms: 1 is not a whole number from 50 to 3600000"),
             ("machine = \"locks\"\nholder_dies_every = 0", "holder_dies_every: 0 is not a whole number"),
             ("machine = \"locks\"\nread_fraction = 0.5", "locks are not read"),

@@ -76,6 +76,8 @@ pub struct Point {
     pub pack: u32,
     /// Microseconds for which an open loop gathers arrivals.
     pub(crate) gather_us: u64,
+    /// As it was given. The mix of a complete point has it.
+    pub(crate) delete_fraction: f64,
     /// Microseconds for which idle replicas look for news before they sleep.
     pub spin_us: u64,
     /// The largest datagram; `None` for all that the path carries.
@@ -187,6 +189,7 @@ impl Point {
             client_timeout_ms: None,
             pack: 1,
             gather_us: 0,
+            delete_fraction: 0.0,
             spin_us: 0,
             datagram_bytes: None,
             congestion: Congestion::default(),
@@ -289,6 +292,7 @@ impl Point {
                 (self.congestion != Congestion::default()).then(|| self.congestion.name().to_owned()),
             ),
             ("rmw_fraction", share(self.mix.modify_fraction())),
+            ("delete_fraction", share(self.mix.delete_fraction())),
             ("insert_fraction", share(self.mix.insert_fraction())),
             ("value_range", (self.values.mean() < self.values.largest()).then(|| self.values.to_string())),
         ];

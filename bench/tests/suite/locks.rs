@@ -218,6 +218,17 @@ fn a_run_with_locks_has_a_verdict_and_records_hand_overs_and_deaths() {
 }
 
 #[test]
+fn a_load_that_tries_its_locks_counts_the_failures() {
+    let flags = "--system raft --machine locks --acquire queue,try --keys 1 --load closed:16 --warmup 0s --measure 500ms";
+    let [queueing, trying] = &predict(FAST, flags)[..] else { panic!("two rows are expected") };
+    assert_eq!([&queueing["verdict"], &trying["verdict"]], ["exclusive"; 2]);
+    assert!(queueing["counters"]["failed_tries"].is_null(), "{queueing}");
+    let [failed, granted] =
+        [&trying["counters"]["failed_tries"], &trying["judged_ops"]].map(|it| it.as_u64().unwrap());
+    assert!(granted > 0 && failed > granted, "{trying}");
+}
+
+#[test]
 fn no_timer_runs_while_a_cluster_stands_still_and_leases_go_on_afterwards() {
     let (dir, ttl) = (temp_dir(), Duration::from_secs(3));
     let spec = FleetSpec { machine: MachineKind::Locks, ..cluster("raft", REPLICAS, &dir) };

@@ -7,6 +7,7 @@ use qlab_loadgen::arrivals::Load;
 use qlab_loadgen::tape::Tape;
 use serde_json::Value;
 
+use crate::predict::{FAST, predict};
 use crate::{cells, qlab_in, row, run, temp_dir};
 
 /// The first cell of a dry run, and its notes.
@@ -50,6 +51,18 @@ fn expect_core_workloads(system: &str) {
         assert_eq!(cell["key_distribution"], if name == "d" { "latest" } else { "zipfian" });
         assert_eq!(cell["switches"]["insert_fraction"].as_str(), (name == "d").then_some("0.05"));
         assert_eq!(cell["switches"]["rmw_fraction"].as_str(), (name == "f").then_some("0.5"));
+    }
+}
+
+#[test]
+fn every_kind_of_store_is_judged_with_deletions() {
+    let flags = "--system raft,abd,caspaxos,epaxos,gossip,dynamo --option dynamo.conflicts=siblings,last-writer-wins \
+                 --delete-fraction 0.2 --read-fraction 0.5 --keys 5 --load closed:8 --warmup 0s --measure 300ms";
+    let cells = predict(FAST, flags);
+    assert_eq!(cells.len(), 7);
+    for cell in cells {
+        assert!(cell["verdict"] == "linearizable" || cell["verdict"] == "converged", "{cell}");
+        assert!(cell["errors"] == 0 && cell["switches"]["delete_fraction"] == "0.2", "{cell}");
     }
 }
 

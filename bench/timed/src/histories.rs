@@ -72,6 +72,7 @@ fn convert(operation: Operation) -> Option<qlab_checker::Operation> {
     let (begun, ended) = (operation.sent_ns, operation.completed_ns);
     let converted = match operation.kind {
         Kind::Get => qlab_checker::Operation::get(process, key, value),
+        Kind::Put if value == ABSENT => qlab_checker::Operation::delete(process, key),
         Kind::Put => qlab_checker::Operation::put(process, key, value),
         Kind::CompareAndSet => {
             qlab_checker::Operation::cas(process, key, self::value(operation.expected), value)
@@ -143,6 +144,10 @@ pub fn eventual(history: &History, sightings: Option<&Sightings>) -> (eventual::
     for operation in history.iter() {
         let (key, value, sent_ns) = (operation.key.into(), operation.value, operation.sent_ns);
         match (operation.kind, operation.end) {
+            (Kind::Put, End::Ok | End::Unknown) if value == history::ABSENT => {
+                let (value, acknowledged_ns) = (operation.expected, operation.completed_ns);
+                checked.delete(Write { key, value, sent_ns, acknowledged_ns, seen_ns: NEVER_NS });
+            }
             (Kind::Put, End::Ok | End::Unknown) => {
                 let seen_ns = seen.get(&value).copied().unwrap_or(NEVER_NS);
                 checked.write(Write {
@@ -154,7 +159,11 @@ pub fn eventual(history: &History, sightings: Option<&Sightings>) -> (eventual::
                 });
             }
             (Kind::Get, End::Ok) if sightings.is_none() => {
-                checked.read(key, sent_ns, (value != history::ABSENT).then_some(value));
+                checked.read_during(
+                    key,
+                    sent_ns..operation.completed_ns,
+                    (value != history::ABSENT).then_some(value),
+                );
             }
             _ => {}
         }
@@ -162,7 +171,7 @@ pub fn eventual(history: &History, sightings: Option<&Sightings>) -> (eventual::
     let mut replacements = Vec::new();
     if let Some(sightings) = sightings {
         for read in sightings.reads() {
-            checked.read(read.key.into(), read.sent_ns, sightings.values(read).iter().copied());
+            checked.read_during(read.key.into(), read.time_ns(), sightings.values(read).iter().copied());
         }
         for (pair, is_certain) in sightings.with_certainty() {
             if is_certain {

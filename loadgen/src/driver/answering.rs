@@ -110,7 +110,8 @@ impl Driver {
             return self.lock_answered(number, op, (outcome.status, outcome.number), now_ns);
         }
         let end = match (op.kind, outcome.status) {
-            (Kind::Put, kv::STORED) | (Kind::CompareAndSet, kv::SWAPPED) => End::Ok,
+            (Kind::Put, kv::DELETED | kv::ABSENT) if op.deletes => End::Ok,
+            (Kind::Put, kv::STORED) | (Kind::CompareAndSet, kv::SWAPPED) if !op.deletes => End::Ok,
             // The key held another value: a write-once register was taken, or the expected value differed.
             (Kind::CompareAndSet, kv::MISMATCH) | (Kind::Put, TAKEN) => End::Mismatch,
             (Kind::Put | Kind::CompareAndSet, kv::TOO_LARGE | kv::FULL | Outcome::MALFORMED) => End::Failed,
@@ -119,7 +120,7 @@ impl Driver {
         if let (End::Ok, Some(contexts)) = (end, &mut self.command_builder.contexts) {
             contexts.wrote(op.key, op.value, op.sent_ns, now_ns, outcome.number);
         }
-        if end == End::Ok {
+        if end == End::Ok && !op.deletes {
             self.results.track(&op, outcome.number, now_ns);
         }
         self.tally_write(&op, end);
@@ -141,7 +142,7 @@ impl Driver {
         self.auditor.tally.passed(check);
     }
 
-    const fn is_sweeping(&self) -> bool {
+    pub(super) const fn is_sweeping(&self) -> bool {
         matches!(self.source, Source::Sweep { .. })
     }
 

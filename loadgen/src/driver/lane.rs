@@ -23,7 +23,7 @@ pub(crate) struct Op {
     pub(crate) sent_ns: u64,
     /// When its present command was last sent.
     pub(crate) attempt_ns: u64,
-    /// Id of the value to write.
+    /// Id of the value to write, or of the deletion.
     pub(crate) value: u64,
     /// Id of the value that a compare-and-set expects.
     pub(crate) expected: u64,
@@ -37,6 +37,8 @@ pub(crate) struct Op {
     pub(crate) kind: Kind,
     /// Whether it has a place in a lock's queue.
     pub(crate) queued: bool,
+    /// Whether its put deletes the key.
+    pub(crate) deletes: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

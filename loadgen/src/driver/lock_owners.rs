@@ -10,7 +10,7 @@ use super::nanoseconds;
 use crate::audit::is_audit_key;
 use crate::history::Kind;
 use crate::share::Share;
-use crate::workload::LockLoad;
+use crate::workload::{Acquisition, LockLoad};
 
 /// An owner is renewed after this part of the time for which it may rely on its lease, as a divisor: a long wait must not outlast
 /// the lease.
@@ -20,6 +20,7 @@ const RENEWAL_DIVISOR: u64 = 3;
 #[derive(Debug)]
 pub(crate) struct LockOwners {
     load: LockLoad,
+    pub(super) acquisition: Acquisition,
     ttl_ns: u64,
     /// By process.
     owners: Vec<Option<LockOwner>>,
@@ -61,6 +62,7 @@ impl LockOwners {
         let ttl_ns = nanoseconds(load.lease).clamp(TTL_NS_MIN, TTL_NS_MAX);
         Self {
             load,
+            acquisition: Acquisition::Queue,
             ttl_ns,
             owners: Vec::new(),
             grants: 0,
@@ -89,9 +91,10 @@ impl LockOwners {
             Kind::Renew => Command::Renew { owner },
             Kind::Await => Command::Wait { owner, lock },
             Kind::Release => Command::Release { owner, lock, token: Token(op.value) },
-            Kind::Acquire | Kind::Get | Kind::Put | Kind::CompareAndSet => {
-                Command::Acquire { owner, lock, mode: Mode::Exclusive }
-            }
+            Kind::Acquire | Kind::Get | Kind::Put | Kind::CompareAndSet => match self.acquisition {
+                Acquisition::Queue => Command::Acquire { owner, lock, mode: Mode::Exclusive },
+                Acquisition::Try => Command::Try { owner, lock, mode: Mode::Exclusive },
+            },
         };
         self.command.clear();
         command.encode(&mut self.command);

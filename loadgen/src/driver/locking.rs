@@ -8,6 +8,7 @@ use super::Driver;
 use super::lane::Op;
 use crate::audit::{Check, is_audit_key};
 use crate::history::{End, Kind};
+use crate::workload::Acquisition;
 
 impl Driver {
     /// Processes the answer to a command of a lock operation, given as status and number.
@@ -28,6 +29,10 @@ impl Driver {
             (Kind::Acquire | Kind::Await, lock::QUEUED) => {
                 op.queued = true;
                 self.auditor.tally.passed(Check::Contest);
+            }
+            (Kind::Acquire, lock::TAKEN) if lock_owners.acquisition == Acquisition::Try => {
+                self.auditor.tally.passed(Check::Contest);
+                return self.lock_ended(number, &op, End::Mismatch, now_ns);
             }
             (Kind::Release, lock::RELEASED) => return self.lock_ended(number, &op, End::Ok, now_ns),
             // The owner's lease ended before the release was executed. The next operation of this process opens another owner.

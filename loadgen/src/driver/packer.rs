@@ -125,11 +125,17 @@ impl CommandBuilder {
             return Command::Get { key: &self.key };
         }
         self.value.clear();
-        self.values.write(op.value, &mut self.value);
+        if !op.deletes {
+            self.values.write(op.value, &mut self.value);
+        }
         if let Some(contexts) = &mut self.contexts {
             self.update.clear();
-            contexts.update(op.key, op.value, op.attempt_ns > op.sent_ns, &self.value, &mut self.update);
+            let value = (!op.deletes).then_some(&self.value[..]);
+            contexts.update(op.key, op.value, op.attempt_ns > op.sent_ns, value, &mut self.update);
             return Command::Put { key: &self.key, value: &self.update };
+        }
+        if op.deletes {
+            return Command::Delete { key: &self.key };
         }
         if op.kind == Kind::Put {
             return Command::Put { key: &self.key, value: &self.value };

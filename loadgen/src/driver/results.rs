@@ -136,7 +136,8 @@ impl Results {
     }
 
     fn enter(&mut self, op: &Op, value: u64, end: End, completed_ns: u64) {
-        let Op { sent_ns, expected, key, process, kind, .. } = *op;
+        let Op { sent_ns, key, process, kind, .. } = *op;
+        let (value, expected) = if op.deletes { (ABSENT, op.value) } else { (value, op.expected) };
         self.history.push(Operation { sent_ns, completed_ns, value, expected, key, process, kind, end });
     }
 }

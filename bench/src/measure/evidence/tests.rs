@@ -108,6 +108,15 @@ fn a_store_that_loses_writes_which_are_overwritten_later_is_violated() {
 }
 
 #[test]
+fn a_store_that_only_acknowledges_deletions_is_violated() {
+    let cell = "read_fraction = 0.5\ndelete_fraction = 0.2";
+    let is_deletion = |command: &[u8]| matches!(Command::parse(command), Ok(Command::Delete { .. }));
+    let keeping = || answering(|command| is_deletion(command).then_some(Outcome::of(kv::DELETED)));
+    assert_eq!(verdicts(cell, keeping), [Verdict::Violated; 2]);
+    assert_eq!(verdicts(cell, Store::default), [Verdict::Linearizable; 2]);
+}
+
+#[test]
 fn a_store_that_refuses_every_write_of_the_load_is_unknown() {
     let full = || answering(|command| put_of_load(command).map(|_| Outcome::of(kv::FULL)));
     assert_eq!(verdicts("", full), [Verdict::Linearizable, Verdict::Unknown]);

@@ -50,8 +50,8 @@ fn errors_for_unknown_keys_name_the_line_and_the_valid_keys() {
     assert_eq!(
         error("replcas = 3"),
         "plans/x.toml:5: unknown key \"replcas\"; valid keys: name, system, program, replicas, tolerate, groups, durability, workload, value_bytes, \
-         read_fraction, keys, key_distribution, load, percent_of, connections, client_timeout_ms, pack, gather_us, spin_us, datagram_bytes, congestion, generators, faults, expected, slo, machine, lease_ms, \
-         holder_dies_every, sites, client_site, distances, leader_site, "
+         read_fraction, delete_fraction, keys, key_distribution, load, percent_of, connections, client_timeout_ms, pack, gather_us, spin_us, datagram_bytes, congestion, generators, faults, expected, slo, machine, lease_ms, \
+         holder_dies_every, acquire, sites, client_site, distances, leader_site, "
             .to_owned()
             + &System::names().join(", ")
     );

@@ -238,6 +238,16 @@ mod tests {
     }
 
     #[test]
+    fn a_deletion_explains_an_absent_key_and_its_value_must_not_return() {
+        let deletion = Operation { expected: 2, ..put(ABSENT, 10, End::Ok) };
+        for store in STORES {
+            let ending =
+                |value| verdict(store, &[put(1, 0, End::Ok), deletion, get(value, 30)], &[(1, 2)], &EQUAL);
+            assert_eq!([ABSENT, 1].map(ending), [Verdict::Converged, Verdict::Violated], "{store:?}");
+        }
+    }
+
+    #[test]
     fn a_write_of_unknown_outcome_excuses_a_loss_only_if_it_took_effect() {
         for store in STORES {
             let ending = |value| {
