@@ -45,6 +45,7 @@
 //! | [`mod@write`], [`message`], [`record`] | a write, and what carries it |
 //! | `registers`, `feed` | the registers, and the order of their changes |
 //! | `requests` | client requests |
+//! | [`objects`] | sets and counters, whose deltas are registers |
 //! | `exchange`, `peer` | sending and receiving feeds |
 //! | `pulls` | requests for exchanges that wait for a long one |
 //! | `throttle` | client writes that wait for a slow peer |
@@ -63,6 +64,7 @@ mod exchange;
 mod feed;
 mod journal;
 pub mod message;
+pub mod objects;
 mod peer;
 mod pulls;
 pub mod record;
@@ -89,6 +91,7 @@ pub use self::write::Write;
 
 use self::feed::Position;
 use self::journal::Journal;
+use self::objects::Objects;
 use self::peer::Peer;
 use self::pulls::Pulls;
 use self::registers::Registers;
@@ -110,6 +113,7 @@ pub struct GossipStore {
     life: Life,
 
     registers: Registers,
+    objects: Objects,
     /// The dots that this replica has taken in: see point 2.
     knowledge: VectorClock,
     clock: HybridClock,
@@ -225,7 +229,10 @@ impl Protocol for GossipStore {
     }
 
     fn content(&self) -> Option<Content> {
-        Some(Content { ranges: vec![(0, self.registers.content())], in_transit: self.throttle.len() as u64 })
+        Some(Content {
+            ranges: vec![(0, self.registers.content() ^ self.objects.content())],
+            in_transit: self.throttle.len() as u64,
+        })
     }
 
     fn backlog(&self) -> usize {

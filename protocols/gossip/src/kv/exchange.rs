@@ -154,7 +154,7 @@ impl GossipStore {
         let is_new = self.seat.members.contains(write.origin) && !write.is_covered_by(&self.knowledge);
         if is_new && self.registers.join(key, write) {
             mutant!(self.observe(write.written_at), "gossip: the clock ignores the timestamps of peers", ());
-            self.journal.note_winner(key, write, &self.config, effects);
+            self.journal.note_winner(key, write, &mut self.objects, &self.config, effects);
         } else {
             self.counts.redundant += 1;
         }

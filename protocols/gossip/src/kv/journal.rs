@@ -13,6 +13,7 @@ use qlab_parts::rewriting::{Items, ItemsBuilder, Rewriting, Task};
 use qlab_parts::{Configuration, OwnSessions};
 
 use super::feed::Position;
+use super::objects::Objects;
 use super::peer::Peer;
 use super::pulls::Pulls;
 use super::record::Change;
@@ -54,11 +55,12 @@ impl Journal {
         self.life.is_some_and(|(_, lsn)| lsn <= self.durable)
     }
 
-    /// A write wins in its register: it is recorded in this burst, and observers are told.
+    /// A write wins in its register: it is recorded in this burst, and joins its object or is reported to observers.
     pub(super) fn note_winner(
         &mut self,
         key: &[u8],
         write: &Write,
+        objects: &mut Objects,
         config: &Config,
         effects: &mut Effects<GossipStore>,
     ) {
@@ -66,7 +68,9 @@ impl Journal {
             self.record_writes(effects);
         }
         self.unrecorded.push(key, write);
-        effects.holds(Holding { key: KeyTag::of(key), version: write.version() });
+        if !objects.join(key, write) {
+            effects.holds(Holding { key: KeyTag::of(key), version: write.version() });
+        }
     }
 
     fn record_writes(&mut self, effects: &mut Effects<GossipStore>) -> Lsn {
@@ -114,6 +118,7 @@ impl GossipStore {
         if std::mem::take(&mut self.journal.has_learned) {
             self.record_knowledge(effects);
         }
+        self.objects.take_holdings(&self.knowledge).for_each(|holding| effects.holds(holding));
     }
 
     fn record_knowledge(&mut self, effects: &mut Effects<Self>) {
@@ -170,6 +175,7 @@ impl GossipStore {
     fn replay_writes(&mut self, writes: &Items<Write>) {
         for (key, write) in writes.iter() {
             self.registers.join(&key, &write);
+            self.objects.join(&key, &write);
             self.observe(write.written_at);
             if write.origin == self.seat.me {
                 self.knowledge.raise(write.origin, write.count);
@@ -196,6 +202,7 @@ pub(super) fn recover(
         reported: events::Reported::default(),
         life: Life::FIRST,
         registers: Registers::default(),
+        objects: Objects::default(),
         knowledge: VectorClock::new(),
         // A timestamp is never refused: replicas with wrong clocks must converge, too.
         clock: HybridClock::new(Duration::MAX),

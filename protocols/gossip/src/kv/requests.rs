@@ -1,12 +1,16 @@
 //! Client requests. A write needs a session that was opened at this replica; a read needs none.
 
 use bytes::Bytes;
+use qlab_causality::Dot;
+use qlab_causality::context::dot_number;
 use qlab_kernel::command::{ABSENT, DELETED, FOUND, KEY_BYTES_MAX, STORED, TOO_LARGE, VALUE_BYTES_MAX};
 use qlab_kernel::{Command, Effects, Outcome, ReplyBody, SessionId, Time, mutant};
 use qlab_parts::coordinator::ClientWrite;
 use qlab_parts::own_sessions::Client;
 use qlab_parts::{Coordinator, Limits};
 
+use super::feed::Position;
+use super::objects::is_reserved;
 use super::record::Change;
 use super::{GossipStore, Record, Write};
 
@@ -24,28 +28,34 @@ impl Coordinator for GossipStore {
     }
 
     fn take_write(&mut self, _: Time, request: ClientWrite<'_>, effects: &mut Effects<Self>) {
-        let (key, value) = match parse_write(request.command) {
+        let origin = self.seat.me;
+        let dot = Dot { node: origin, count: self.knowledge.get(origin) + 1 };
+        let share;
+        let parsed = match parse_write(request.command) {
+            Ok((key, value)) if is_reserved(key) => {
+                share = value.and_then(|value| self.objects.share(key, value, self.node.actor(), dot));
+                share.as_ref().map(|share| (&share.key[..], Some(&share.value[..]))).ok_or(Outcome::MALFORMED)
+            }
+            parsed => parsed,
+        };
+        let (key, value) = match parsed {
             Ok(parsed) => parsed,
             Err(status) => {
                 self.sessions.admit(request, Err(Outcome::of(status)), effects);
                 return;
             }
         };
-        let origin = self.seat.me;
-        let write = Write {
-            written_at: self.clock.tick(self.wall.0),
-            origin,
-            count: self.knowledge.get(origin) + 1,
-            // The register adds its copy of the value.
-            value: None,
-        };
+        // The register adds its copy of the value.
+        let write = Write { written_at: self.clock.tick(self.wall.0), origin, count: dot.count, value: None };
         let status = if value.is_some() { STORED } else { DELETED };
-        let outcome = Outcome { status, number: write.version().count };
+        let number = if is_reserved(key) { dot_number(dot) } else { write.version().count };
+        let outcome = Outcome { status, number };
         if self.sessions.admit(request, Ok(outcome), effects) {
             self.knowledge.raise(origin, write.count);
             self.journal.note_winner(
                 key,
                 self.registers.overwrite(key, &write, value),
+                &mut self.objects,
                 &self.config,
                 effects,
             );
@@ -66,21 +76,40 @@ impl Coordinator for GossipStore {
     }
 
     fn take_read(&mut self, _: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
+        if is_reserved(key) {
+            return self.answer_read(
+                client,
+                self.objects.read(key, self.seat.me),
+                self.registers.end(),
+                effects,
+            );
+        }
         let register = self.registers.get(key);
         let body = match register.and_then(|register| register.write.value.clone()) {
             Some(value) => ReplyBody::Found { status: FOUND, value },
             None => ReplyBody::Found { status: ABSENT, value: Bytes::new() },
         };
-        if register.is_none_or(|register| register.position <= self.journal.durable_position()) {
-            // Early: the register's write is durable.
+        self.answer_read(client, body, register.map_or(0, |register| register.position), effects);
+    }
+}
+
+impl GossipStore {
+    /// The answer shows writes up to this position of the feed.
+    fn answer_read(
+        &mut self,
+        client: Client,
+        body: ReplyBody,
+        position: Position,
+        effects: &mut Effects<Self>,
+    ) {
+        if position <= self.journal.durable_position() {
+            // Early: those writes are durable.
             effects.reply_early(client.0, client.1, body);
         } else {
             self.late_reads.push((client, body));
         }
     }
-}
 
-impl GossipStore {
     /// **When a write is acknowledged**: once it is durable in this replica's journal.
     pub(super) fn acknowledge(&mut self, effects: &mut Effects<Self>) {
         let durable = self.journal.durable_position();

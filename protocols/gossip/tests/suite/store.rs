@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use qlab_causality::{HybridTime, VectorClock};
 use qlab_gossip::kv::message::{Cursor, Deltas, Digest};
+use qlab_gossip::kv::objects::{ObjectKind, Reading};
 use qlab_gossip::kv::{Config, GossipStore, Message, Record, Write};
 use qlab_gossip::{Exchange, Life};
 use qlab_kernel::command::{ABSENT, DELETED, FOUND, STORED};
@@ -398,4 +399,59 @@ fn a_request_waits_for_a_long_exchange_with_another_peer_while_its_batches_keep_
         };
         assert_eq!((at_once, later), if batch_bytes == 1 { (vec![], vec![2]) } else { (vec![2], vec![]) });
     }
+}
+
+impl Store {
+    fn add(&mut self, node: usize, kind: ObjectKind, number: u64) {
+        self.ask(node, Command::Put { key: &kind.key(b"name"), value: &number.to_be_bytes() });
+    }
+
+    fn numbers(&mut self, node: usize, kind: ObjectKind) -> Vec<u64> {
+        self.ask(node, Command::Get { key: &kind.key(b"name") });
+        while self.cluster.members[node].sync() {}
+        let Some(ReplyBody::Found { status: FOUND, value }) = self.cluster.answer() else {
+            panic!("no object")
+        };
+        let reading = Reading::decode(&value).unwrap();
+        assert_eq!(usize::from(reading.replica.0), node);
+        reading.numbers
+    }
+}
+
+#[test]
+fn objects_keep_each_acknowledged_add_once_through_a_partition_and_restarts() {
+    for (kind, expected) in [(ObjectKind::GrowSet, &[1, 2, 4, 16][..]), (ObjectKind::GCounter, &[23])] {
+        let mut store = Store::new(&Config::default());
+        store.disconnect(0);
+        for (node, number) in [(0, 1), (0, 2), (1, 4)] {
+            store.add(node, kind, number);
+            assert_eq!(store.written(node), [STORED]);
+        }
+        // The crash comes before the sync.
+        store.add(0, kind, 8);
+        store.restart(0);
+        store.add(0, kind, 16);
+        assert_eq!(store.written(0), [STORED]);
+        store.heal();
+        store.restart(2);
+        for node in 0..3 {
+            assert_eq!(store.numbers(node, kind), expected, "{kind:?} at replica {node}");
+        }
+    }
+}
+
+#[test]
+fn a_read_of_an_object_waits_for_the_disk() {
+    let mut store = Store::new(&Config::default());
+    store.add(0, ObjectKind::GCounter, 1);
+    store.ask(0, Command::Get { key: &ObjectKind::GCounter.key(b"name") });
+    assert!(store.cluster.members[0].take_answers().is_empty());
+}
+
+#[test]
+fn an_object_takes_no_deletion_and_no_value_but_a_number() {
+    let (mut store, key) = (Store::new(&Config::default()), ObjectKind::GrowSet.key(b"name"));
+    store.ask(0, Command::Delete { key: &key });
+    store.ask(0, Command::Put { key: &key, value: b"short" });
+    assert_eq!(store.written(0), [Outcome::MALFORMED; 2]);
 }
