@@ -170,7 +170,7 @@ fn carry_out(
     let check =
         point.workload().check(Setting { generators: histories, is_one_host: trial.hosts.is_empty() })?;
     let condition_watch = ConditionWatch::watch(trial)?;
-    let generators = Generators::of(trial, &condition_watch.clocks);
+    let generators = Generators::of(trial, &condition_watch.clocks, check.object());
     let mut cluster = cluster::start(trial, &condition_watch.clocks, check.clients())?;
     let taker = check.taker();
     let history_taker = taker.clone().filter(|_| are_generators_here);

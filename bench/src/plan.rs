@@ -45,6 +45,7 @@ mod load;
 mod machine;
 mod max_rate;
 mod notes;
+mod objects;
 mod outside;
 mod point;
 mod preset;

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | [`store`] | keys that are linearizable |
 //! | [`ordered`] | keys whose writes are linearizable, and whose reads may be stale |
-//! | [`eventual`] | keys that converge |
+//! | [`eventual`] | keys that converge, and the sets and counters of gossip |
 //! | [`locks`] | locks with leases |
 //! | [`idle`] | no clients |
 //! | [`program`] | Maelstrom's workloads without keys, each in a file |
@@ -28,6 +28,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use qlab_host::control::Status;
 use qlab_loadgen::history::Piece;
+use qlab_loadgen::internal::Object;
 use qlab_loadgen::run::Outcome;
 use qlab_loadgen::workload::Workload as Service;
 use qlab_products::client::Failure;
@@ -110,6 +111,12 @@ pub struct Setting {
 pub trait Check {
     /// The clients through which all requests must go; `None` if the system's own clients do.
     fn clients(&self) -> Option<Arc<Clients>> {
+        None
+    }
+
+    /// The object that takes the load; `None` if that is on registers or locks.
+    #[doc(hidden)]
+    fn object(&self) -> Option<Arc<dyn Object>> {
         None
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use qlab_host::process::CLIENT_QUEUE_BYTES;
 use qlab_kernel::{NodeId, Request};
-use qlab_loadgen::internal::{Audit, Job, Offer, Portion, Taken, Turns, offer_job};
+use qlab_loadgen::internal::{Audit, Job, Object, Offer, Portion, Taken, Turns, offer_job};
 use qlab_loadgen::offer::{self, Connections, Prover};
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
 use qlab_loadgen::targets::Reach;
@@ -61,6 +61,9 @@ pub struct Load {
     /// The interval for which it gathers them.
     pub(crate) gather_ns: Option<NonZeroU64>,
     pub(crate) acquisition: Acquisition,
+    /// It exists in one process only.
+    #[serde(skip)]
+    pub(crate) object: Option<Arc<dyn Object>>,
     /// How its clients notice a failure.
     pub(crate) failover: Failover,
     /// Whether it is offered in turns.
@@ -176,6 +179,7 @@ impl Load {
             portion: self.portion.clone(),
             gather_ns: self.gather_ns,
             acquisition: self.acquisition,
+            object: self.object.clone(),
             turns,
         };
         match &self.target {

@@ -218,7 +218,7 @@ pub struct CellArgs {
     /// The command that starts a node of Maelstrom's protocol, for the system maelstrom.
     #[arg(long, value_name = "COMMAND")]
     pub program: Option<String>,
-    /// YCSB's workload a, b, c, d or f, or its property file; for maelstrom also one of Maelstrom's, such as echo or broadcast:line. An unknown
+    /// YCSB's workload a, b, c, d or f, or its property file; for maelstrom also one of Maelstrom's, such as echo or broadcast:line; for gossip also g-set or g-counter. An unknown
     /// name lists all. It sets the operations, and the keys and values unless flags do [default: none; for maelstrom lin-kv].
     #[arg(long, value_name = "NAME|FILE,…")]
     pub workload: Vec<String>,

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use qlab_loadgen::clock::monotonic_ns;
-use qlab_loadgen::internal::{Audit, Portion, Turns};
+use qlab_loadgen::internal::{Audit, Object, Portion, Turns};
 use qlab_loadgen::recorder::Recorder;
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
 use qlab_loadgen::share::Share;
@@ -56,6 +56,7 @@ pub struct Generators {
     faults: Schedule,
     gather_ns: Option<NonZeroU64>,
     acquisition: Acquisition,
+    object: Option<Arc<dyn Object>>,
     /// How their clients notice a failure.
     pub(crate) failover: Failover,
 }
@@ -75,7 +76,7 @@ pub struct Loaded {
 
 impl Generators {
     /// Those of a measurement whose host machines have these clocks.
-    pub fn of(trial: &Trial<'_>, clocks: &Clocks) -> Self {
+    pub fn of(trial: &Trial<'_>, clocks: &Clocks, object: Option<Arc<dyn Object>>) -> Self {
         Self {
             connections: trial.point.connections,
             count: trial.point.generators,
@@ -86,6 +87,7 @@ impl Generators {
             faults: trial.point.faults.clone(),
             gather_ns: NonZeroU64::new(1000 * trial.point.gather_us),
             acquisition: trial.point.machine.acquisition,
+            object,
             failover: trial.point.failover(),
         }
     }
@@ -111,6 +113,7 @@ impl Generators {
                 portion: Portion::default(),
                 gather_ns: self.gather_ns,
                 acquisition: self.acquisition,
+                object: self.object.clone(),
                 failover: self.failover,
                 has_turns,
             }

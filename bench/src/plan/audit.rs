@@ -29,10 +29,10 @@ impl Point {
     }
 
     fn audited_one_in(&self) -> u32 {
-        // Loads without a preload write no key twice, or have no keys. Inserts are not written again either.
+        // Loads without a preload write no key twice, or have no keys, like objects. Inserts are not written again either.
         let updates =
             1.0 - self.mix.read_fraction() - self.mix.modify_fraction() - self.mix.insert_fraction();
-        if !self.preloads() || updates < 1e-9 {
+        if !self.preloads() || self.object_kind().is_some() || updates < 1e-9 {
             0
         } else if self.faults.is_overload_only() && self.eventual().is_none() {
             WRITES_ONE_IN

@@ -19,7 +19,7 @@ impl Point {
             format!("{system} writes each key once and cannot delete it")
         } else if self.machine.kind == MachineKind::Locks {
             "locks are not deleted".to_owned()
-        } else if !self.is_service() {
+        } else if !self.is_service() || self.object_kind().is_some() {
             format!("this load of {system} has no deletions")
         } else if self.key_distribution == KeyDistribution::Fresh || self.mix.insert_fraction() > 0.0 {
             "the load writes new keys, which have no value to delete".to_owned()

@@ -284,8 +284,11 @@ impl Draft {
         let faults_need = points.iter().map(|point| point.faults.window()).max().unwrap_or_default();
         let measure = given_measure.unwrap_or(MEASURE_DEFAULT.max(faults_need));
         points.iter_mut().for_each(|point| point.faults.fit(measure));
+        let warmup =
+            self.header("warmup", Duration::from_secs(2), |value| duration(value, Duration::ZERO))?;
         for (point, cell) in points.iter().zip(cells) {
             let checked = point.faults.check_window(measure).and_then(|()| check_reference(point, &points));
+            let checked = checked.and_then(|()| point.check_set_size(warmup + measure));
             checked.map_err(|reason| cell.invalid(&self.file, &reason))?;
         }
         super::notes::of(&points).for_each(|note| self.note(note));
@@ -312,7 +315,7 @@ impl Draft {
             name: self.header("name", String::new(), plan_name)?,
             description: self.header("description", String::new(), Scalar::word)?,
             rounds: self.header("rounds", 1, |value| value.whole((1, ROUNDS_MAX)))?,
-            warmup: self.header("warmup", Duration::from_secs(2), |value| duration(value, Duration::ZERO))?,
+            warmup,
             measure,
             confirm: confirm.filter(|_| has_search).map(|window| window.max(measure)),
             seed,

@@ -46,7 +46,8 @@ impl Plan {
 
     /// Moves such a load to the last of so many host machines.
     pub(crate) fn share_last_host(&mut self, hosts: usize) {
-        for point in self.points.iter_mut().filter(|point| point.has_load_for_hosts()) {
+        let can_move = |point: &&mut Point| point.has_load_for_hosts() && point.object_kind().is_none();
+        for point in self.points.iter_mut().filter(can_move) {
             point.generator_places = vec![hosts - 1; point.generators as usize];
         }
         self.notes.push(
@@ -99,6 +100,10 @@ impl Point {
 
     /// Load generators take the sites in turn, and within a site its host machines.
     fn place_generators(&mut self, by_site: &[Vec<usize>]) -> Result<(), String> {
+        // Its answers are judged as they arrive, so its load stays here.
+        if self.object_kind().is_some() {
+            return Ok(());
+        }
         // Generators that divide the keys would give each key clients at one site only.
         let by_site = if self.system.has_contexts() { &by_site[..1] } else { by_site };
         if self.generators == 1 && self.is_service() && self.has("generators") && self.placement.is_none() {

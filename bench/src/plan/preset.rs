@@ -179,8 +179,13 @@ impl Point {
             MachineKind::Locks if !system.is_routed() => {
                 "locks have a workload of their own: leave this one out".to_owned()
             }
-            _ if requests.is_some() && !system.capabilities().any_request => {
-                format!("{system} has only keys: the workload {name} is for --program")
+            _ if let Some(requests) = requests
+                && !system.capabilities().any_request
+                && self.object_kind().is_none() =>
+            {
+                let takers =
+                    if requests.object_kind().is_some() { "gossip and --program" } else { "--program" };
+                format!("{system} cannot take the workload {name}: it is for {takers}")
             }
             _ if self.mix != *mix && !requests.is_some_and(Requests::has_reads) => {
                 format!("the workload {name} has its own share of reads: leave read_fraction out")

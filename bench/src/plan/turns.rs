@@ -47,10 +47,7 @@ impl Point {
                 "cells on the leases of locks",
             ),
             // Only reads show how their writes spread, and there are none between turns.
-            (
-                self.requests().is_some_and(|requests| requests.has_reads()),
-                "the sets, counters and broadcasts of programs",
-            ),
+            (self.requests().is_some_and(|requests| requests.has_reads()), "sets, counters and broadcasts"),
         ];
         kinds.into_iter().find_map(|(applies, kind)| applies.then_some(kind))
     }

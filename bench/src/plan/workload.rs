@@ -5,9 +5,10 @@ use std::time::Duration;
 use qlab_loadgen::keys::KeyDistribution;
 use qlab_products::Guarantee;
 use qlab_products::maelstrom::internal::Config;
+use qlab_report::Durability;
 
 use super::{Point, System};
-use crate::workloads::eventual::EventualStore;
+use crate::workloads::eventual::{EventualStore, ReplicatedObject};
 use crate::workloads::idle::Idle;
 use crate::workloads::locks::Locks;
 use crate::workloads::ordered::OrderedStore;
@@ -23,6 +24,13 @@ impl Point {
     pub fn workload(&self) -> Box<dyn Workload> {
         if !self.has_load() {
             Box::new(Idle)
+        } else if let (Some(requests), Some(kind)) = (self.requests(), self.object_kind())
+            && let Some(store) = self.eventual()
+        {
+            let nodes = (0..self.replicas).map(|node| node.to_string()).collect();
+            let has_restarts = self.faults.kills() && self.durability != Durability::Fdatasync;
+            let program = Program { requests, nodes, quiet: Duration::ZERO, has_restarts };
+            Box::new(ReplicatedObject { program, kind, store })
         } else if let Some(requests) = self.requests() {
             let Config { first_node: names, quiet_ms, .. } = Config::of(&self.options()).unwrap_or_default();
             // The floor does nothing between requests.

@@ -2,16 +2,17 @@
 
 mod convergence;
 mod judge;
+mod object;
 
-use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::run::Outcome;
 use qlab_report::Verdict;
 use qlab_system::Eventual;
 use qlab_timed::histories::judged;
 
 pub(crate) use self::convergence::difference;
-use self::convergence::{Comparison, Wait, time_max, wall_offset_ns};
+use self::convergence::{Settlement, time_max, wall_offset_ns};
 use self::judge::{Facts, Found, check, judge};
+pub(crate) use self::object::ReplicatedObject;
 use super::verdict::Judgement;
 use super::{Check, Findings, LastReads, Probing, Replicas, Setting, Settling, Workload};
 
@@ -29,10 +30,9 @@ impl Workload for EventualStore {
             eventual: self.0,
             skew_ns: (!setting.is_one_host && self.0.last_writer_wins).then_some(0),
             wall_offset_ns: wall_offset_ns(),
-            wait: None,
+            settlement: Settlement::new(self.0),
             found: Found::default(),
             violating: None,
-            comparison: Comparison::Unknown("the replicas were not seen to be equal".to_owned()),
         }))
     }
 
@@ -47,8 +47,7 @@ struct Converging {
     skew_ns: Option<u64>,
     /// The wall clock's offset at the start. If the clock is set meanwhile, timestamps are out of order by that much more.
     wall_offset_ns: i64,
-    wait: Option<Wait>,
-    comparison: Comparison,
+    settlement: Settlement,
     found: Found,
     /// The first operations that were checked together and have a violation.
     violating: Option<qlab_checker::History>,
@@ -60,7 +59,7 @@ impl Converging {
             eventual: &self.eventual,
             sightings: outcome.sightings.as_ref(),
             skew_ns: self.skew_ns.unwrap_or(0) + self.wall_offset_ns.abs_diff(wall_offset_ns()),
-            comparison: &self.comparison,
+            comparison: &self.settlement.comparison,
             has_last_reads: outcome.verified,
             window: outcome.recorder.span(),
         }
@@ -80,16 +79,7 @@ impl Check for Converging {
     }
 
     fn settle(&mut self, replicas: &mut dyn Replicas, drained_ns: u64) -> anyhow::Result<Settling> {
-        let wait = self.wait.get_or_insert_with(|| Wait::begin(&self.eventual, drained_ns));
-        self.comparison = match wait.compare(&replicas.statuses()?, monotonic_ns()) {
-            Ok(comparison) => comparison,
-            Err(next) => return Ok(Settling::AskAfter(next)),
-        };
-        Ok(if let Comparison::Equal { after_ns } = self.comparison {
-            Settling::Converged { after_ns }
-        } else {
-            Settling::GivenUp
-        })
+        self.settlement.settle(replicas, drained_ns)
     }
 
     fn take_keys(&mut self, outcome: &mut Outcome, replicas: &mut dyn Replicas) -> anyhow::Result<()> {

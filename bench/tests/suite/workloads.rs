@@ -67,6 +67,20 @@ fn every_kind_of_store_is_judged_with_deletions() {
 }
 
 #[test]
+fn the_set_and_the_counter_of_gossip_converge_under_faults() {
+    let load = "--system gossip --workload g-set,g-counter --load open:200 --warmup 0s";
+    let mut all = cells(&run(&format!("{load} --measure 1s"), temp_dir().path())).to_vec();
+    for fault in ["kill-all", "partition-follower", "power-loss"] {
+        all.extend(predict(FAST, &format!("{load} --faults {fault}@1s")));
+    }
+    assert_eq!(all.len(), 8);
+    for cell in all {
+        assert!(cell["verdict"] == "converged" && cell["judged_ops"].as_u64() > Some(100), "{cell}");
+        assert!(cell["visible_ns"]["count"].as_u64() > Some(50), "{cell}");
+    }
+}
+
+#[test]
 fn the_core_workloads_run_on_raft() {
     expect_core_workloads("raft");
 }
@@ -93,7 +107,10 @@ fn a_workload_that_a_system_cannot_run_is_refused() {
         ("--workload g", "unknown workload"),
         ("--workload ./none", "./none: No such file"),
         ("--workload f --system abd", "abd has no compare-and-set"),
-        ("--workload g-set --system raft", "raft has only keys"),
+        (
+            "--workload g-set --system raft",
+            "raft cannot take the workload g-set: it is for gossip and --program",
+        ),
         ("--workload a --read-fraction 0.9", "its own share of reads"),
         ("--workload a --machine locks", "locks have a workload of their own"),
         ("--value-bytes 1000-64", "the smaller size first"),

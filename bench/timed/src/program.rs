@@ -15,11 +15,12 @@ use std::fmt;
 use std::io::{self, Read, Write};
 use std::time::Duration;
 
+use qlab_gossip::kv::objects::ObjectKind;
 use qlab_products::maelstrom::internal::serve;
 use qlab_report::Verdict;
 use serde_json::Value;
 
-pub use self::clients::Clients;
+pub use self::clients::{Clients, ObjectClients};
 
 static KINDS: &[&Kind] =
     &[&echo::KIND, &unique_ids::KIND, &g_set::KIND, &broadcast::KIND, &g_counter::KIND, &pn_counter::KIND];
@@ -118,6 +119,12 @@ impl Requests {
     /// Whether nodes have a state that can be read.
     pub fn has_reads(self) -> bool {
         self.kind.verdict == Verdict::Converged
+    }
+
+    /// The data type of the built-in gossip that can take these requests.
+    pub fn object_kind(self) -> Option<ObjectKind> {
+        let kinds = [(&g_set::KIND, ObjectKind::GrowSet), (&g_counter::KIND, ObjectKind::GCounter)];
+        kinds.into_iter().find(|(kind, _)| kind.name == self.kind.name).map(|(_, object)| object)
     }
 
     /// Runs the node that only answers, until its input ends.

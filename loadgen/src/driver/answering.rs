@@ -120,6 +120,9 @@ impl Driver {
         if let (End::Ok, Some(contexts)) = (end, &mut self.command_builder.contexts) {
             contexts.wrote(op.key, op.value, op.sent_ns, now_ns, outcome.number);
         }
+        if let Some(object) = &self.command_builder.object {
+            object.written(op.value, op.sent_ns, end == End::Ok);
+        }
         if end == End::Ok && !op.deletes {
             self.results.track(&op, outcome.number, now_ns);
         }
@@ -167,12 +170,18 @@ impl Driver {
             return self.lock_answered(number, op, (status, token), now_ns);
         }
         let read = match (op.kind, status) {
+            (Kind::Get, kv::FOUND) if let Some(object) = &self.command_builder.object => {
+                object.read(op.sent_ns, value);
+                ABSENT
+            }
             (Kind::Get, kv::FOUND | kv::ABSENT) if self.command_builder.contexts.is_some() => {
                 self.seen(&op, value, now_ns)
             }
             (Kind::Get, kv::FOUND) => self.command_builder.values.id(value).unwrap_or(FOREIGN),
             (Kind::Get, kv::ABSENT) => ABSENT,
-            (Kind::Get, Outcome::MALFORMED) => return self.read(number, &op, ABSENT, End::Failed, now_ns),
+            (Kind::Get, Outcome::MALFORMED | kv::TOO_LARGE) => {
+                return self.read(number, &op, ABSENT, End::Failed, now_ns);
+            }
             _ => return self.wrongly_answered(number, &op, now_ns),
         };
         self.results.counters.foreign += u64::from(read == FOREIGN);

@@ -1,5 +1,7 @@
 //! Packs commands into bursts, and bursts into batches, without an allocation per command.
 
+use std::sync::Arc;
+
 use bytes::BytesMut;
 use qlab_kernel::batch::BURST_HEADER_BYTES;
 use qlab_kernel::ids::Generation;
@@ -9,6 +11,7 @@ use qlab_machines::Command;
 
 use super::lane::Op;
 use crate::history::{ABSENT, KEY_BYTES, Kind, key_bytes};
+use crate::object::Object;
 use crate::sightings::Contexts;
 use crate::values::Values;
 
@@ -110,16 +113,26 @@ pub(crate) struct CommandBuilder {
     update: Vec<u8>,
     /// The context of each key, if writes carry them.
     pub(crate) contexts: Option<Contexts>,
+    /// The object of all commands, if the load is not on registers.
+    pub(crate) object: Option<Arc<dyn Object>>,
 }
 
 impl CommandBuilder {
     pub(crate) fn new(values: Values, contexts: Option<Contexts>) -> Self {
         let (key, value, expected, update) = ([0; KEY_BYTES], Vec::new(), Vec::new(), Vec::new());
-        Self { values, key, value, expected, update, contexts }
+        Self { values, key, value, expected, update, contexts, object: None }
     }
 
     /// The present command of an operation.
     pub(crate) fn command(&mut self, op: &Op) -> Command<'_> {
+        if let Some(object) = &self.object {
+            if op.kind == Kind::Get {
+                return Command::Get { key: object.key() };
+            }
+            self.value.clear();
+            self.value.extend(object.value(op.value));
+            return Command::Put { key: object.key(), value: &self.value };
+        }
         self.key = key_bytes(op.key);
         if op.kind == Kind::Get {
             return Command::Get { key: &self.key };

@@ -157,7 +157,9 @@ impl Probe for SpreadProbe {
         let writes = self.timeline.writes(evidence, &self.eventual, self.tracked_since_ns);
         let mut visibility = Visibility::of(&writes, evidence, &self.eventual);
         let gossip = self.members.as_ref().map(|members| {
-            visibility.convergence.overwritten = timeline::overwritten_share(&writes);
+            if self.eventual.last_writer_wins {
+                visibility.convergence.overwritten = timeline::overwritten_share(&writes);
+            }
             members.report(&writes, evidence, judgement)
         });
         let typical_ns = gossip.and_then(|gossip| gossip.half_ns).map(|half| half.p50);

@@ -11,6 +11,7 @@ use qlab_loadgen::clock::monotonic_ns;
 use qlab_system::Eventual;
 
 use crate::workloads::verdict::in_group;
+use crate::workloads::{Replicas, Settling};
 
 /// Shortest time for which replicas may differ without any change.
 const STANDSTILL_MIN: Duration = Duration::from_secs(30);
@@ -35,9 +36,40 @@ pub(super) enum Comparison {
     Unknown(String),
 }
 
+/// The wait of a check, and its result so far.
+pub(super) struct Settlement {
+    eventual: Eventual,
+    wait: Option<Wait>,
+    pub(super) comparison: Comparison,
+}
+
+impl Settlement {
+    pub(super) fn new(eventual: Eventual) -> Self {
+        let comparison = Comparison::Unknown("the replicas were not seen to be equal".to_owned());
+        Self { eventual, wait: None, comparison }
+    }
+
+    pub(super) fn settle(
+        &mut self,
+        replicas: &mut dyn Replicas,
+        drained_ns: u64,
+    ) -> anyhow::Result<Settling> {
+        let wait = self.wait.get_or_insert_with(|| Wait::begin(&self.eventual, drained_ns));
+        self.comparison = match wait.compare(&replicas.statuses()?, monotonic_ns()) {
+            Ok(comparison) => comparison,
+            Err(next) => return Ok(Settling::AskAfter(next)),
+        };
+        Ok(if let Comparison::Equal { after_ns } = self.comparison {
+            Settling::Converged { after_ns }
+        } else {
+            Settling::GivenUp
+        })
+    }
+}
+
 /// The wait.
 #[derive(Debug)]
-pub(super) struct Wait {
+struct Wait {
     standstill_max: Duration,
     began_ns: u64,
     /// The contents at the last comparison, and since when they are unchanged.
@@ -55,12 +87,12 @@ fn standstill_max(eventual: &Eventual) -> Duration {
 
 impl Wait {
     /// The last operation of the load has ended at `now_ns`.
-    pub(super) fn begin(eventual: &Eventual, now_ns: u64) -> Self {
+    fn begin(eventual: &Eventual, now_ns: u64) -> Self {
         Self { standstill_max: standstill_max(eventual), began_ns: now_ns, last: (Vec::new(), now_ns) }
     }
 
     /// Compares the running replicas. The error is the time after which to compare them again.
-    pub(super) fn compare(&mut self, groups: &[Vec<Status>], now_ns: u64) -> Result<Comparison, Duration> {
+    fn compare(&mut self, groups: &[Vec<Status>], now_ns: u64) -> Result<Comparison, Duration> {
         let after_ns = now_ns.saturating_sub(self.began_ns);
         let Some(difference) = difference(groups) else { return Ok(Comparison::Equal { after_ns }) };
         let contents: Vec<_> = groups.iter().flatten().map(|status| status.content.clone()).collect();

@@ -3,6 +3,8 @@
 //! Nodes take turns, so that all are asked however few connections there are. Clients at a site ask the nearest node. A node that has long
 //! been silent is passed over, except for a request now and then.
 
+mod object;
+
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -18,6 +20,7 @@ use qlab_products::maelstrom::internal::Asker;
 use qlab_report::numbers::nanoseconds;
 use serde_json::{Value, json};
 
+pub use self::object::ObjectClients;
 use super::{Call, Ledger, Program};
 
 /// Time without an answer after which a node is passed over.
@@ -93,13 +96,20 @@ impl Clients {
     /// Sends the next write to a node.
     async fn write(&self, asker: &Asker, node: usize) -> Result<(), Failure> {
         let sent_ns = self.now_ns();
-        let (number, request) = {
-            let state = &mut *self.state();
-            state.writes += 1;
-            (state.writes - 1, state.ledger.write(state.writes - 1, sent_ns))
-        };
+        let (number, request) = self.next_write(sent_ns);
         let answer = asker.ask(node, &request).await;
-        self.enter(node, sent_ns, |state, call| match &answer {
+        self.enter_write(number, node, sent_ns, &answer);
+        answer.map(drop)
+    }
+
+    fn next_write(&self, sent_ns: u64) -> (usize, Value) {
+        let state = &mut *self.state();
+        state.writes += 1;
+        (state.writes - 1, state.ledger.write(state.writes - 1, sent_ns))
+    }
+
+    fn enter_write(&self, number: usize, node: usize, sent_ns: u64, answer: &Result<Value, Failure>) {
+        self.enter(node, sent_ns, |state, call| match answer {
             Ok(body) => {
                 state.acknowledged += 1;
                 state.ledger.acknowledged(number, call, body)
@@ -107,7 +117,6 @@ impl Clients {
             Err(Failure::Busy(_) | Failure::Refused(_)) => state.ledger.refused(number),
             Err(Failure::Unknown(_)) => Ok(()),
         });
-        answer.map(drop)
     }
 
     /// Reads a node.
