@@ -225,8 +225,10 @@ impl Driver {
             Some(op) => {
                 let group = self.groups.of_number(number);
                 self.by_group[group].progress.note(kind_of(answer.session), op.into(), now_ns);
-                self.links[self.sessions[number].link].has_complained[kind_of(answer.session) as usize] &=
-                    op.attempt_ns > op.sent_ns;
+                let (link, kind) =
+                    (&mut self.links[self.sessions[number].link], kind_of(answer.session) as usize);
+                link.has_complained[kind] &= op.attempt_ns > op.sent_ns;
+                link.answered_ns[kind] = now_ns;
                 if op.kind == Kind::Put {
                     let took_ns = now_ns.saturating_sub(op.sent_ns);
                     self.round_trip_ns = Some(self.round_trip_ns.map_or(took_ns, |ns| ns.min(took_ns)));

@@ -30,6 +30,8 @@ pub(super) struct Link {
     pub(super) dirty: Vec<usize>,
     /// Time of the last frame, or of the connection's start.
     pub(super) last_frame_ns: u64,
+    /// When a write, and a read, was last answered over it.
+    pub(super) answered_ns: [u64; 2],
     delayed: Option<Move>,
     /// Moves since the last answer.
     moves: u32,

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use super::lane::Op;
 use super::session::{LaneKind, Opening};
-use super::{Driver, Retry, Source, nanoseconds};
+use super::{Driver, Load, Retry, Source, nanoseconds};
 use crate::mix::Class;
 
 /// Shortest timeout of a sweep's writes, unless a replica may censor them. Where a session belongs to one
@@ -127,9 +127,14 @@ impl Driver {
     fn on_silence(&mut self, link: usize, kind: LaneKind, since_ns: u64, now_ns: u64) {
         let group = self.groups.of_number(link);
         let progress = &self.by_group[group].progress;
-        let is_overtaken = progress.sent_ns[kind as usize] > since_ns;
-        let is_moving =
-            progress.is_moving(kind, since_ns, now_ns.saturating_sub(nanoseconds(self.config.timeout)));
+        let lately_ns = now_ns.saturating_sub(nanoseconds(self.config.timeout));
+        // Without a leader, the queues of replicas move at different speeds. A closed loop bounds them, so a move
+        // would only send their commands again.
+        let is_served = !self.may_be_censored
+            && matches!(self.load, Load::Closed { .. })
+            && self.links[link].answered_ns[kind as usize] > lately_ns;
+        let is_overtaken = progress.sent_ns[kind as usize] > since_ns && !is_served;
+        let is_moving = progress.is_moving(kind, since_ns, lately_ns);
         // The group has served a connection that it had left waiting too, and has nothing more to answer.
         let is_passed_over = progress.released_ns > since_ns && progress.timeouts == 0 && !is_moving;
         if self.is_held(link) {
