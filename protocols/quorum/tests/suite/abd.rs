@@ -81,7 +81,7 @@ fn reads_share_the_write_back_of_a_large_value() {
     let (mut cluster, sent) = (cluster(), Rc::new(Cell::new(0)));
     cluster.disconnected.insert(NodeId(1));
     write(&mut cluster, 0, 6, &[1; 4096]);
-    cluster.disconnected = NodeSet::from_iter([NodeId(2)]);
+    cluster.disconnected = NodeSet::from_iter([NodeId(0)]);
     let counted = Rc::clone(&sent);
     cluster.network = Box::new(move |_, to, message: Message| {
         let stores =
@@ -89,11 +89,11 @@ fn reads_share_the_write_back_of_a_large_value() {
         counted.set(counted.get() + stores.count());
         Some(message)
     });
-    (1..=3).for_each(|sequence| cluster.members[0].ask(8, sequence, GET));
+    (1..=3).for_each(|sequence| cluster.members[2].ask(8, sequence, GET));
     deliver_all(&mut cluster);
-    assert!(cluster.members[0].take_answers().is_empty(), "only one reachable disk holds the value");
+    assert!(cluster.members[2].take_answers().is_empty(), "only one reachable disk holds the value");
     cluster.settle();
-    assert_eq!((cluster.members[0].take_answers().len(), sent.get()), (3, 1));
+    assert_eq!((cluster.members[2].take_answers().len(), sent.get()), (3, 1));
 }
 
 #[test]
