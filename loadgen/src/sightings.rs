@@ -61,7 +61,9 @@ impl Sightings {
         self.saw_during(key, sent_ns..NEVER, values);
     }
 
-    fn saw_during(&mut self, key: u32, time_ns: Range<u64>, values: impl Iterator<Item = u64>) {
+    /// The same with the time of its answer.
+    #[doc(hidden)]
+    pub fn saw_during(&mut self, key: u32, time_ns: Range<u64>, values: impl Iterator<Item = u64>) {
         let (first, Range { start: sent_ns, end: answered_ns }) = (self.values.len(), time_ns);
         self.values.extend(values);
         self.reads.push(Sighting { key, sent_ns, answered_ns, first, count: self.values.len() - first });
@@ -70,6 +72,13 @@ impl Sightings {
     /// Records that the write of one value replaces another value.
     pub fn replaced(&mut self, replaced: u64, by: u64) {
         self.replacements.push(Replacement { replaced, by });
+    }
+
+    /// The same, and whether an acknowledgement of the write proves it.
+    #[doc(hidden)]
+    pub fn replaced_with_certainty(&mut self, Replacement { replaced, by }: Replacement, is_certain: bool) {
+        self.uncertain.extend((!is_certain).then_some(self.replacements.len()));
+        self.replaced(replaced, by);
     }
 
     /// Adds those of a generator that has other keys.
@@ -168,8 +177,8 @@ impl Contexts {
         let covered = known.current.iter().map(|value| (value, !is_retry));
         for (value, is_certain) in covered.chain(known.context.single_writes().map(|value| (value, false))) {
             if value.id != id {
-                self.sightings.uncertain.extend((!is_certain).then_some(self.sightings.replacements.len()));
-                self.sightings.replaced(value.id, id);
+                self.sightings
+                    .replaced_with_certainty(Replacement { replaced: value.id, by: id }, is_certain);
             }
         }
         known.context.put(bytes, value);

@@ -8,7 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use qlab_loadgen::history::{ABSENT, End, History, Kind, NEVER, Operation, Piece};
 use qlab_loadgen::share::Share;
-use qlab_loadgen::sightings::Sightings;
+use qlab_loadgen::sightings::{Replacement, Sightings};
 use serde::{Deserialize, Serialize};
 
 use crate::offsets::Offsets;
@@ -82,10 +82,12 @@ pub fn pack_sightings(sightings: &Sightings) -> String {
         let values = sightings.values(read);
         put(read.key.into(), &mut bytes);
         last.sent.put(read.sent_ns, &mut bytes);
+        last.completed.put(read.time_ns().end, &mut bytes);
         put(values.len() as u64, &mut bytes);
         values.iter().for_each(|value| last.read.put(*value, &mut bytes));
     }
-    for replacement in sightings.replacements() {
+    for (replacement, is_certain) in sightings.with_certainty() {
+        bytes.push(is_certain.into());
         last.written.put(replacement.by, &mut bytes);
         Series(replacement.by).put(replacement.replaced, &mut bytes);
     }
@@ -155,14 +157,20 @@ fn unpack_sightings(text: &str, keys: Share, clock: &Offsets, sightings: &mut Si
     let rest = &mut &bytes[..];
     for _ in 0..get(rest)? {
         let (key, sent_ns) = (get(rest)?.try_into().ok()?, last.sent.get(rest)?);
+        let answered_ns = last.completed.get(rest)?;
         let values: Vec<u64> = (0..get(rest)?).map(|_| last.read.get(rest)).collect::<Option<_>>()?;
         if key % keys.of == keys.number {
-            sightings.saw(key, clock.here(sent_ns).earliest_ns, values.into_iter());
+            sightings.saw_during(
+                key,
+                clock.here(sent_ns).earliest_ns..latest_ns(answered_ns, clock),
+                values.into_iter(),
+            );
         }
     }
-    while !rest.is_empty() {
+    while let Some(is_certain) = rest.split_off_first() {
         let by = last.written.get(rest)?;
-        sightings.replaced(Series(by).get(rest)?, by);
+        sightings
+            .replaced_with_certainty(Replacement { replaced: Series(by).get(rest)?, by }, *is_certain != 0);
     }
     Some(())
 }
@@ -172,11 +180,15 @@ fn widened(operation: Operation, clock: &Offsets) -> Operation {
     let Operation { sent_ns, completed_ns, expected, .. } = operation;
     Operation {
         sent_ns: clock.here(sent_ns).earliest_ns,
-        completed_ns: if completed_ns == NEVER { NEVER } else { clock.here(completed_ns).latest_ns },
+        completed_ns: latest_ns(completed_ns, clock),
         // The holder of a lock has relied on it at least until then.
         expected: if operation.kind == Kind::Acquire { clock.here(expected).earliest_ns } else { expected },
         ..operation
     }
+}
+
+fn latest_ns(end_ns: u64, clock: &Offsets) -> u64 {
+    if end_ns == NEVER { NEVER } else { clock.here(end_ns).latest_ns }
 }
 
 /// The last number of each kind.
@@ -374,5 +386,18 @@ mod tests {
             (reads, read.replacements()),
             (vec![(7, 5, &[9, 3][..]), (1, 2, &[])], sightings.replacements())
         );
+    }
+
+    #[test]
+    fn sightings_keep_the_times_of_answers_and_the_certainty_of_replacements() {
+        let (mut sent, mut arrived) = (Sightings::default(), Sightings::default());
+        let [sent_ns, answered_ns] = [6_000_000_000, 7_000_000_000];
+        sent.saw_during(1, there(sent_ns)..there(answered_ns), [4, 5].into_iter());
+        sent.replaced_with_certainty(Replacement { replaced: 4, by: 6 }, true);
+        sent.replaced_with_certainty(Replacement { replaced: 5, by: 6 }, false);
+        unpack_sightings(&pack_sightings(&sent), Share::WHOLE, &offsets(false), &mut arrived).unwrap();
+        assert!(arrived.with_certainty().eq(sent.with_certainty()));
+        let answered_ns = offsets(false).here(there(answered_ns)).latest_ns;
+        assert_eq!(arrived.reads()[0].time_ns().end, answered_ns);
     }
 }
