@@ -127,6 +127,11 @@ pub(crate) fn check(agents: &[Arc<Agent>], plan: &mut Plan) -> anyhow::Result<Op
     let listeners = Listeners::start(agents, members.unwrap_or(0) as usize)?;
     let mut of_controller = plan.loads_from_here().then(|| listeners.of_controller()).transpose()?;
     if of_controller.take_if(|paths| !paths.iter().all(is_open)).is_some() {
+        if plan.points.iter().any(|point| point.object_kind().is_some()) {
+            bail!(
+                "the load on a set or counter must come from this host machine, which does not reach the replicas: run qlab on one that does"
+            );
+        }
         plan.share_last_host(agents.len());
     }
     let paths = listeners.between(plan.shares_hosts(agents.len()))?;

@@ -20,7 +20,7 @@ impl Point {
         if let Some(random) = self.random.filter(|_| self.has("faults")) {
             self.faults = random.draw(self, seed, measure)?;
         }
-        self.complete_object()?;
+        self.check_object()?;
         self.check_groups()?;
         self.place()?;
         self.complete_subject(is_study)?;

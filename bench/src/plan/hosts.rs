@@ -46,8 +46,7 @@ impl Plan {
 
     /// Moves such a load to the last of so many host machines.
     pub(crate) fn share_last_host(&mut self, hosts: usize) {
-        let can_move = |point: &&mut Point| point.has_load_for_hosts() && point.object_kind().is_none();
-        for point in self.points.iter_mut().filter(can_move) {
+        for point in self.points.iter_mut().filter(|point| point.has_load_for_hosts()) {
             point.generator_places = vec![hosts - 1; point.generators as usize];
         }
         self.notes.push(

@@ -24,16 +24,29 @@ impl Point {
     }
 
     /// An object is one key, to which numbers are added.
-    pub(super) fn complete_object(&mut self) -> Result<(), String> {
+    pub(super) fn choose_defaults_of_object(&mut self, is_unset: impl Fn(&str) -> bool) {
+        if self.object_kind().is_some() {
+            self.keys = 1;
+            if is_unset("value_bytes") {
+                self.values = ValueSizes::fixed(VALUE_BYTES_MIN).expect("the least size is valid");
+            }
+        }
+    }
+
+    pub(super) fn check_object(&self) -> Result<(), String> {
         if self.object_kind().is_none() {
             return Ok(());
         }
-        if self.groups > 1 {
-            return Err("a set or counter cannot be divided: measure it with one group".to_owned());
-        }
-        (self.keys, self.key_distribution) = (1, KeyDistribution::Uniform);
-        self.values = ValueSizes::fixed(VALUE_BYTES_MIN).map_err(|error| error.to_string())?;
-        Ok(())
+        let reason = if self.groups > 1 {
+            "cannot be divided: measure it with one group"
+        } else if self.key_distribution != KeyDistribution::Uniform {
+            "has no keys: leave key_distribution out"
+        } else if self.values.largest() != VALUE_BYTES_MIN {
+            "takes numbers of 8 bytes: leave value_bytes out"
+        } else {
+            return Ok(());
+        };
+        Err(format!("a set or counter {reason}"))
     }
 
     /// Checks that a read can return the set after a load of this length.
@@ -41,7 +54,9 @@ impl Point {
         if self.object_kind() != Some(ObjectKind::GrowSet) {
             return Ok(());
         }
-        let (reads, seconds) = (self.mix.read_fraction(), (length + AFTER_WINDOW).as_secs_f64());
+        // An overload doubles the rate.
+        let overloads: Duration = self.faults.overloads().map(|fault| fault.duration).sum();
+        let (reads, seconds) = (self.mix.read_fraction(), (length + overloads + AFTER_WINDOW).as_secs_f64());
         let adds_for_each_per_s = (1.0 - reads) * seconds;
         let elements = match self.load.rate_per_s() {
             Some(per_s) => per_s * adds_for_each_per_s,
@@ -62,6 +77,18 @@ impl Point {
 #[cfg(test)]
 mod tests {
     use crate::plan::tests::{error, plan};
+
+    #[test]
+    fn parameters_that_an_object_cannot_have_are_refused() {
+        for (more, advice) in [
+            ("groups = 2", "one group"),
+            ("key_distribution = 'fresh'", "no keys"),
+            ("value_bytes = 16", "8 bytes"),
+        ] {
+            let error = error(&format!("system = 'gossip'\nworkload = 'g-counter'\n{more}"));
+            assert!(error.contains(advice), "{error}");
+        }
+    }
 
     #[test]
     fn a_set_that_would_outgrow_a_frame_is_refused_with_the_load_that_fits() {

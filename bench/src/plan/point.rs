@@ -215,6 +215,7 @@ impl Point {
         let is_unset = |key: &str| !is_given(key);
         self.choose_outside_defaults(is_unset);
         self.apply_workload(is_unset);
+        self.choose_defaults_of_object(is_unset);
         if self.system.writes_once() && is_unset("key_distribution") && is_unset("workload") {
             self.key_distribution = KeyDistribution::Fresh;
         }

@@ -123,7 +123,7 @@ impl Driver {
         if let Some(object) = &self.command_builder.object {
             object.written(op.value, op.sent_ns, end == End::Ok);
         }
-        if end == End::Ok && !op.deletes {
+        if end == End::Ok {
             self.results.track(&op, outcome.number, now_ns);
         }
         self.tally_write(&op, end);
