@@ -45,9 +45,6 @@ struct Write {
     is_sent: bool,
 }
 
-/// Number of latest writes that are compared with the answer to a read.
-const RECENT: usize = 64;
-
 impl History {
     /// An empty model of a store that resolves conflicts this way.
     pub(crate) fn new(conflicts: Conflicts) -> Self {
@@ -151,7 +148,7 @@ impl History {
         let known = self.keys.get(key).filter(|_| self.conflicts == Conflicts::Siblings);
         let Some(known) = known else { return Ok(()) };
         let is_covered = |dot: Dot| covers(context, dot);
-        for dot in known.order.iter().rev().take(RECENT).map(|(dot, _)| *dot).filter(|dot| is_covered(*dot)) {
+        for dot in known.order.iter().map(|(dot, _)| *dot).filter(|dot| is_covered(*dot)) {
             let Some(Write { value: Some(value), .. }) = known.writes.get(&dot) else { continue };
             // A replica that has forgotten a deleted key covers its own writes again, without their successors.
             let is_known = |by| is_covered(by) || covers(&known.forgotten, by);
