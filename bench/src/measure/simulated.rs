@@ -3,6 +3,8 @@
 
 mod congestion;
 mod costs;
+#[cfg(feature = "mutants")]
+mod mutants;
 mod outages;
 
 use std::collections::BTreeMap;
@@ -38,6 +40,17 @@ fn simulate(cluster: &str, seed: u64, measure: &str, cell: &str) -> Simulated {
 }
 
 fn simulate_after(warmup: &str, cluster: &str, seed: u64, measure: &str, cell: &str) -> Simulated {
+    let simulated = simulate_with_any_verdict(warmup, cluster, seed, measure, cell);
+    let is_eventual = simulated.row.freshness.promise.is_some();
+    assert_eq!(
+        simulated.row.verdict,
+        if is_eventual { Verdict::Converged } else { Verdict::Linearizable },
+        "{cell}"
+    );
+    simulated
+}
+
+fn simulate_with_any_verdict(warmup: &str, cluster: &str, seed: u64, measure: &str, cell: &str) -> Simulated {
     let text =
         format!("name = 'test'\nwarmup = '{warmup}'\nmeasure = '{measure}'\n[[cell]]\nname = 'it'\n{cell}");
     let mut plan = Draft::parse("the test's plan", &text).unwrap().finish().unwrap();
@@ -63,8 +76,6 @@ fn simulate_after(warmup: &str, cluster: &str, seed: u64, measure: &str, cell: &
         (carry_out(&trial, &spec, None, None, live).unwrap().0, census::periods())
     });
     let row = row::cell(&trial, &measured);
-    let expected = if trial.point.eventual().is_some() { Verdict::Converged } else { Verdict::Linearizable };
-    assert_eq!(row.verdict, expected, "{cell}");
     let mut messages = BTreeMap::new();
     for (kind, traffic) in periods.iter().flat_map(|period| &period.traffic) {
         *messages.entry(kind.clone()).or_default() += traffic.messages;

@@ -1,0 +1,18 @@
+//! The verdict of a measurement finds a seeded bug.
+
+use qlab_kernel::mutants::activate;
+use qlab_report::Verdict;
+
+use super::{FAST, simulate_with_any_verdict};
+
+#[test]
+#[ignore = "a mutant is active in the whole process, so this test must run alone"]
+fn a_dynamo_with_a_short_write_quorum_is_violated_on_ten_busy_keys() {
+    let cell = "system = 'dynamo'\ndynamo.quorum_read = 2\ndynamo.quorum_write = 2\nkeys = 10\nread_fraction = 0.5\n\
+                load = 'open:4000'\nconnections = 3\nfaults = 'partition:0@500ms/500ms'";
+    let verdicts = [Some("dynamo: a write quorum lacks one replica"), None].map(|mutant| {
+        activate(mutant);
+        simulate_with_any_verdict("0s", FAST, 1, "2s", cell).row.verdict
+    });
+    assert_eq!(verdicts, [Verdict::Violated, Verdict::Converged]);
+}
