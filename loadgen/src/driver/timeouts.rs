@@ -17,6 +17,8 @@
 
 use std::time::Duration;
 
+use qlab_kernel::mutant;
+
 use super::lane::Op;
 use super::session::{LaneKind, Opening};
 use super::{Driver, Load, Retry, Source, nanoseconds};
@@ -133,6 +135,7 @@ impl Driver {
         let is_served = !self.may_be_censored
             && matches!(self.load, Load::Closed { .. })
             && self.links[link].answered_ns[kind as usize] > lately_ns;
+        mutant!("client: a closed loop leaves a slow replica", is_served = false);
         let is_overtaken = progress.sent_ns[kind as usize] > since_ns && !is_served;
         let is_moving = progress.is_moving(kind, since_ns, lately_ns);
         // The group has served a connection that it had left waiting too, and has nothing more to answer.

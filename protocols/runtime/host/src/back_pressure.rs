@@ -16,8 +16,8 @@
 
 use std::time::Duration;
 
+use qlab_kernel::Time;
 use qlab_kernel::limits::BURST_INPUTS_MAX;
-use qlab_kernel::{Time, mutant};
 use qlab_transport::Room;
 
 /// Commands that may wait at a replica whose peers are near. With 2,048, so many commands of CASPaxos compete
@@ -174,8 +174,7 @@ impl BackPressure {
 
     /// What the next burst may take from clients. `core_bytes` is what the core takes without a refusal.
     pub(crate) fn room(&self, backlog: usize, core_bytes: usize) -> Room {
-        let shown = mutant!(self.peak.most, "host: a distant replica admits all work at once", usize::MAX);
-        let distant_commands = shown.min(self.distant_commands_max);
+        let distant_commands = self.peak.most.min(self.distant_commands_max);
         if backlog >= COMMANDS_MAX.min(self.requests_max) + distant_commands {
             return Room::NONE;
         }
@@ -187,9 +186,7 @@ impl BackPressure {
         let commands =
             if self.requests_max < BURST_INPUTS_MAX { 2 * self.requests_max } else { BURST_COMMANDS_MAX };
         let packed_bytes = commands * self.requested.bytes().max(1);
-        let bytes =
-            mutant!(bytes.min(packed_bytes), "host: a distant replica admits all work at once", bytes);
-        Room { frames, bytes }
+        Room { frames, bytes: bytes.min(packed_bytes) }
     }
 }
 
