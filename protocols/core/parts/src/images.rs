@@ -16,7 +16,7 @@ use qlab_kernel::knob::Knob;
 use qlab_kernel::{Commit, Effects, Event, Image, Index, Lsn, Protocol, Seat};
 
 /// The log between two snapshots, in lengths of the last one. With one, snapshots double the journal's bytes.
-const LOG_PER_IMAGE: u64 = 4;
+const LOG_PER_IMAGE: Knob = Knob { usual: 4, tiny: 1 };
 /// That holds up to so many times the configured minimum of the log.
 const LOG_PER_MINIMUM: u64 = 8;
 /// Groups of sections that are freed at a time for each waiting image. The longer the queue, the faster it empties.
@@ -29,7 +29,7 @@ const FREED_PIECES: Knob = Knob { usual: 4, tiny: 1 };
 #[must_use]
 pub fn log_between_images(image_bytes: u64, log_bytes_min: u64) -> u64 {
     let log_bytes_max = log_bytes_min.saturating_mul(LOG_PER_MINIMUM);
-    (LOG_PER_IMAGE * image_bytes).clamp(log_bytes_min, log_bytes_max).max(image_bytes)
+    (LOG_PER_IMAGE.get() as u64 * image_bytes).clamp(log_bytes_min, log_bytes_max).max(image_bytes)
 }
 
 /// A replica's snapshots. The protocol defines which records contain them, and what else must be written with them.

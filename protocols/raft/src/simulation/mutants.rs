@@ -76,7 +76,7 @@ pub(crate) const MUTANTS: &[Mutant<Raft>] = &[
         .within(1_500),
     mutant("raft: the journal releases entries above the snapshot", &["R8", "panic"]),
     mutant("raft: the journal releases the latest vote", &["R8", "R11"]),
-    mutant(UNSENT_CHUNKS, &["L"]).under("kill,partition,power-loss").within(2_500),
+    mutant(UNSENT_CHUNKS, &["L"]).with(long_transfers).under("kill,partition,power-loss").within(2_500),
     // Leadership transfers.
     mutant(WRITES_DURING_HANDOVER, &["L"]).under("transfer"),
     // Changes of the voters.
@@ -125,6 +125,11 @@ fn long_leases() -> Config {
 /// Each request is an entry and many are in flight, so that conflicting logs differ in many entries.
 fn long_tails() -> Config {
     Config { batching: false, window_entries: 64, ..Config::default() }
+}
+
+/// A follower that lags needs a snapshot of many chunks.
+fn long_transfers() -> Config {
+    Config { snapshot_log_bytes: 300, retained_log_bytes: 0, snapshot_chunk_bytes: 64, ..Config::default() }
 }
 
 /// A snapshot after every few entries.
