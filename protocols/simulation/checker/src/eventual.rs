@@ -30,7 +30,7 @@ pub const AGES_NS: [u64; 6] = [1_000_000, 2_000_000, 5_000_000, 10_000_000, 50_0
 pub struct Write {
     /// The key.
     pub key: u64,
-    /// The value; [`ABSENT`](crate::ABSENT) for a deletion.
+    /// The value; [`ABSENT`] for a deletion.
     pub value: u64,
     /// When it was first sent, in nanoseconds.
     pub sent_ns: u64,
@@ -52,7 +52,7 @@ pub enum Conflicts {
     /// The store keeps concurrent values side by side. A write follows the values that its client knew, and what those follow. A
     /// write that no read finds, and that no such write follows, may never have taken effect: it excuses nothing.
     Siblings {
-        /// Pairs of a value, and the value of a write whose client knew it: [`ABSENT`](crate::ABSENT) for a deletion.
+        /// Pairs of a value, and the value of a write whose client knew it: [`ABSENT`] for a deletion.
         replacements: Vec<(u64, u64)>,
     },
 }
