@@ -29,6 +29,7 @@ pub struct Sighting {
 
 impl Sighting {
     /// From its sending to its answer, or to [`NEVER`] if that time is not known.
+    #[doc(hidden)]
     #[must_use]
     pub const fn time_ns(&self) -> Range<u64> {
         self.sent_ns..self.answered_ns
