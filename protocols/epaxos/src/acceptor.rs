@@ -2,6 +2,7 @@
 //!
 //! Two rules differ from the specification. A commit is taken in any ballot, because an instance has only one decision. And a replica that
 //! has committed an instance never votes for it again: it answers with the commit, or not at all once the instance is discarded.
+//! That answer leaves out the proposal if the question shows that its sender has it. No replica takes a commit without its proposal.
 
 use qlab_kernel::{Batch, Lsn, NodeId, mutant};
 use qlab_parts::internal::detached;
@@ -32,8 +33,12 @@ impl EPaxos {
     ) {
         let instance = self.instances.entry(id);
         let promised = instance.promised;
-        if instance.decision.is_some() {
-            return self.send_commit(from, id);
+        if let Some(decision) = instance.decision.clone() {
+            return if question.needs_proposal() {
+                self.send(from, Step::Commit { id, decision });
+            } else {
+                self.send_commit(from, id);
+            };
         }
         if ballot < promised {
             return self.send(from, Step::Rejected { id, ballot: promised });

@@ -71,10 +71,9 @@ impl EPaxos {
             Stage::Recovering { .. } => (Question::Recover, replicas),
             Stage::Validating { quorum, .. } => (Question::Validate, *quorum),
         };
-        let needs_proposal = !matches!(question, Question::Recover | Question::Accept(Decision::NoOp));
         let was_just_sent = ballot == Ballot::FIRST && attempt.ticks == 0;
         for to in asked.difference(attempt.answered).iter().filter(|to| replicas.contains(*to)) {
-            if needs_proposal && !was_just_sent {
+            if question.needs_proposal() && !was_just_sent {
                 self.send_proposal(to, id);
             }
             self.send(to, Step::Ask { id, ballot, question: question.clone() });

@@ -5,7 +5,8 @@
 //! peer had discarded before the first, and it discards them too. It keeps its votes and promises for all other instances.
 //!
 //! An answer may take many timeouts, if each of its messages takes less than one. A fetch is repeated only when its answer stops arriving.
-//! The peer ignores the repeated fetch while that answer is under way, which equals a lost message.
+//! The peer ignores the repeated fetch while that answer is under way, which equals a lost message. So does an owner that
+//! leaves out an instance whose proposal is still under way. On its full link, a second copy would only delay the first.
 //!
 //! A replica whose syncs take longer than a timeout is silent for that long, and its peers report it as disconnected. So it also fetches from
 //! such peers, and a copy continues while answers arrive. The argument above holds for any peer and any duration of a copy.
@@ -122,6 +123,9 @@ impl EPaxos {
         }
         let mut bytes = 0;
         for id in ids {
+            if self.is_under_way(from, *id, effects) {
+                continue;
+            }
             self.send_commit(from, *id);
             bytes += self.instances.get(*id).map_or(0, |instance| instance.proposal_bytes());
             if bytes >= self.config.bounds.answer_records * self.config.limits.record_bytes() {
@@ -135,6 +139,12 @@ impl EPaxos {
         if self.begin_answer(from, Start::Place(place), effects) {
             self.send_registers(from, round, place as usize);
         }
+    }
+
+    /// Whether the first proposal of an own instance is still on its way to a peer.
+    fn is_under_way(&self, to: NodeId, id: Id, effects: &Effects) -> bool {
+        let own = self.instances.get(id).filter(|_| id.owner() == self.seat.me);
+        own.is_some_and(|instance| effects.path(to).fate(instance.proposed_at) == Fate::UnderWay)
     }
 
     /// Returns false if the same answer is still under way.

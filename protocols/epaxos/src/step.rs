@@ -85,6 +85,13 @@ pub enum Question {
     Validate,
 }
 
+impl Question {
+    /// Whether only a replica with the proposal can ask it, or answer it.
+    pub(crate) const fn needs_proposal(&self) -> bool {
+        !matches!(self, Self::Recover | Self::Accept(Decision::NoOp))
+    }
+}
+
 /// The answer to a [`Question`].
 #[derive(Clone, Debug)]
 pub enum Answer {

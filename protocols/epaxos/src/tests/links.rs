@@ -9,8 +9,8 @@ use qlab_parts::Steps;
 use super::Net;
 use crate::Config;
 use crate::config::BOUNDS;
-use crate::ids::Id;
-use crate::step::Step;
+use crate::ids::{Ballot, Id};
+use crate::step::{Question, Step};
 
 /// One tick of all replicas. Delivers the messages on timely links, and returns the other messages.
 fn tick(net: &mut Net, is_timely: fn(usize, usize) -> bool) -> Vec<(usize, usize, Steps<Step>)> {
@@ -135,4 +135,26 @@ fn a_repeated_fetch_is_ignored_while_its_answer_is_under_way() {
         assert!(is_answered(Path::UNKNOWN, step));
         assert!(is_answered(UNDER_WAY, next));
     }
+}
+
+#[test]
+fn no_proposal_goes_to_a_replica_that_has_it_or_is_getting_it() {
+    let mut net = Net::new(3);
+    net.append(0, "k");
+    net.settle(&[0, 1, 2]);
+    let id = Id::new(NodeId(0), 1);
+    let mut proposals = |(from, to): (usize, usize), path, step| {
+        net.replicas[to].effects.set_paths(&[path; 3]);
+        net.deliver((from, to, Steps { steps: vec![step] }));
+        let steps = net.flying.drain(..).flat_map(|(.., message)| message.steps);
+        steps.filter(|step| matches!(step, Step::Proposal { .. })).count()
+    };
+    let ask = |question| Step::Ask { id, ballot: Ballot::FIRST, question };
+    assert_eq!(
+        [Question::PreAccept, Question::Recover].map(|it| proposals((0, 1), ARRIVED, ask(it))),
+        [0, 1]
+    );
+    let fetch = Step::Fetch { round: 1, ids: vec![id] };
+    let fetched = [(0, UNDER_WAY), (0, ARRIVED), (1, UNDER_WAY)];
+    assert_eq!(fetched.map(|(to, path)| proposals((2, to), path, fetch.clone())), [0, 1, 1]);
 }
