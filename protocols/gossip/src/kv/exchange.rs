@@ -8,7 +8,7 @@ use qlab_parts::rewriting::{Items, ItemsBuilder};
 
 use super::feed::Position;
 use super::message::{Cursor, Deltas, Digest};
-use super::peer::Peer;
+use super::peer::{Peer, Size};
 use super::{GossipStore, Message, Write};
 use crate::Exchange;
 
@@ -88,6 +88,7 @@ impl GossipStore {
             expected_bytes.min(self.config.batch_bytes + self.registers.mean_bytes()),
         );
         let lacks = |write: &Write| write.origin != to && !write.is_covered_by(&peer.knowledge);
+        let mut size = Size::default();
         for (examined, register) in self.registers.after(after.position, lacks).enumerate() {
             if examined == examined_max || writes.bytes() >= self.config.batch_bytes {
                 until = register.position - 1;
@@ -95,11 +96,15 @@ impl GossipStore {
             }
             if lacks(&register.write) {
                 writes.push(&register.key, &register.write);
+                if register.write.origin == self.seat.me {
+                    size.own_bytes += writes.bytes() - size.bytes;
+                }
+                size.bytes = writes.bytes();
                 self.counts.exchanged += 1;
             }
         }
         let ends_feed = until == self.registers.end();
-        peer.note_sent(until, writes.bytes(), ends_feed, &self.config);
+        peer.note_sent(until, size, ends_feed, &self.config);
         mutant!("gossip: every batch carries the sender's knowledge", ends_feed = true);
         let knowledge = ends_feed.then(|| self.knowledge.clone());
         Deltas { after, until, attempt: peer.attempt, writes: writes.finish(), knowledge }

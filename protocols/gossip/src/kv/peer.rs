@@ -14,6 +14,16 @@ use super::feed::Position;
 use super::message::Cursor;
 use crate::Life;
 
+/// A replica may accept at least one byte for so many of its own writes that a peer takes in.
+const OWN_BYTES_PER_CREDIT: usize = 3;
+
+/// The bytes of a batch, and those of them that are the sender's own writes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Size {
+    pub(super) bytes: usize,
+    pub(super) own_bytes: usize,
+}
+
 #[derive(Debug)]
 pub(super) struct Peer {
     /// How far this replica has taken in the peer's feed without a gap.
@@ -32,8 +42,8 @@ pub(super) struct Peer {
     is_open: bool,
     /// Whether the peer has asked for an exchange and has not got a batch since.
     has_asked: bool,
-    /// The last position and the bytes of each batch that is not acknowledged, and the sum of these bytes.
-    in_flight: VecDeque<(Position, usize)>,
+    /// The last position and the size of each batch that is not acknowledged, and the sum of their bytes.
+    in_flight: VecDeque<(Position, Size)>,
     in_flight_bytes: usize,
     window: StreamWindow,
 
@@ -90,11 +100,11 @@ impl Peer {
     }
 
     /// A batch up to `until` is sent.
-    pub(super) fn note_sent(&mut self, until: Position, bytes: usize, ends_feed: bool, config: &Config) {
+    pub(super) fn note_sent(&mut self, until: Position, size: Size, ends_feed: bool, config: &Config) {
         (self.sent, self.has_asked) = (until, false);
-        if bytes > 0 {
-            self.in_flight.push_back((until, bytes));
-            self.in_flight_bytes += bytes;
+        if size.bytes > 0 {
+            self.in_flight.push_back((until, size));
+            self.in_flight_bytes += size.bytes;
         }
         if ends_feed {
             (self.is_open, self.credit_bytes) = (false, None);
@@ -105,13 +115,18 @@ impl Peer {
 
     /// The peer has taken in the feed up to `position`. Each of the `replicas` may accept an equal share of what the peer takes in.
     /// The feed has the writes of all of them but the peer, so it then grows more slowly than it is sent, and the exchange ends.
+    ///
+    /// One of few writers in a large cluster gets more, or its clients would wait for a timeout. That share falls as soon as
+    /// others add to the feed.
     pub(super) fn note_received(&mut self, now: Time, position: Position, replicas: usize, config: &Config) {
         self.sent = self.sent.max(position);
-        while let Some((_, bytes)) = self.in_flight.pop_front_if(|(until, _)| *until <= position) {
+        while let Some((_, size)) = self.in_flight.pop_front_if(|(until, _)| *until <= position) {
+            let Size { bytes, own_bytes } = size;
             self.in_flight_bytes -= bytes;
             // The peer may be silent for two such periods before it no longer slows clients.
             self.window.acknowledge(now, bytes, config.node.probe_interval / 2);
-            self.credit_bytes = self.credit_bytes.map(|credit_bytes| credit_bytes + bytes.div_ceil(replicas));
+            let share = bytes.div_ceil(replicas).max(own_bytes / OWN_BYTES_PER_CREDIT);
+            self.credit_bytes = self.credit_bytes.map(|credit_bytes| credit_bytes + share);
             self.acknowledged_at = Some(now);
         }
     }
@@ -132,5 +147,22 @@ impl Peer {
     /// Client writes of `bytes` are accepted.
     pub(super) fn charge(&mut self, bytes: usize) {
         self.credit_bytes = self.credit_bytes.map(|credit_bytes| credit_bytes.saturating_sub(bytes));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lone_writer_may_accept_a_third_of_what_a_peer_takes_in_and_one_of_nine_a_ninth() {
+        let config = Config { window_bytes: 900, ..Config::default() };
+        let credits = [900, 100].map(|own_bytes| {
+            let mut peer = Peer::default();
+            peer.note_sent(1, Size { bytes: 900, own_bytes }, false, &config);
+            peer.note_received(Time(0), 1, 9, &config);
+            peer.credit_bytes
+        });
+        assert_eq!(credits, [Some(300), Some(100)]);
     }
 }
