@@ -13,6 +13,7 @@ use crate::internal::LogMemory;
 pub struct Intake {
     waiting: VecDeque<(Ticket, Batch)>,
     bytes: usize,
+    commands: usize,
     memory: LogMemory,
 }
 
@@ -20,6 +21,7 @@ impl Intake {
     /// Adds a request at the end.
     pub fn push(&mut self, ticket: Ticket, batch: Batch) {
         self.bytes += batch.len();
+        self.commands += weight(&batch);
         self.waiting.push_back((ticket, batch));
     }
 
@@ -47,6 +49,7 @@ impl Intake {
             }
             count += 1;
             bytes += batch.len();
+            self.commands -= weight(batch);
         }
         self.bytes -= bytes;
         if count <= 1 {
@@ -57,11 +60,16 @@ impl Intake {
 
     /// Refuses all waiting requests.
     pub fn refuse_all<P: Protocol>(&mut self, refusal: Refusal, effects: &mut Effects<P>) {
-        self.bytes = 0;
+        (self.bytes, self.commands) = (0, 0);
         for (ticket, batch) in self.waiting.drain(..) {
             effects.refuse(ticket, batch, refusal);
         }
     }
+}
+
+/// The commands of a request. An opening counts as one.
+pub(crate) fn weight(batch: &Batch) -> usize {
+    batch.commands().max(1)
 }
 
 /// A leader's waiting requests.
@@ -74,10 +82,10 @@ pub struct Requests {
 }
 
 impl Requests {
-    /// Number of waiting requests.
+    /// Number of waiting commands.
     #[must_use]
     pub fn backlog(&self) -> usize {
-        self.writes.waiting.len() + self.reads.len()
+        self.writes.commands + self.reads.commands()
     }
 
     /// Adds a request. Refuses it as busy beyond `bytes_max` bytes of writes, and of reads, or `reads_max` reads.
@@ -125,6 +133,18 @@ mod tests {
         assert_eq!(intake.pack(1).map(sessions), Some(vec![3]));
         assert_eq!(intake.pack(300).map(sessions), Some(vec![4]));
         assert_eq!((intake.bytes(), intake.pack(300)), (0, None));
+    }
+
+    #[test]
+    fn the_backlog_counts_each_command_of_a_packed_request() {
+        let (mut requests, packed) =
+            (Requests::default(), Batch::of(SessionId(1), Sequence(1), &[&b"a"[..]; 5]));
+        requests.writes.push(Ticket(1), packed.clone());
+        requests.writes.push(Ticket(1), request(2, 1));
+        requests.reads.push(Ticket(1), packed);
+        assert_eq!(requests.backlog(), 11);
+        requests.writes.pack(1);
+        assert_eq!(requests.backlog(), 6);
     }
 
     #[test]

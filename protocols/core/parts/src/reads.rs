@@ -15,6 +15,8 @@ use std::time::Duration;
 use qlab_kernel::knob::Knob;
 use qlab_kernel::{Batch, Commit, Effects, Protocol, Refusal, Ticket, Time, mutant};
 
+use crate::intake::weight;
+
 /// Rounds whose start times are kept. Forgetting older ones only makes the lease look shorter.
 const OPEN_ROUNDS_MAX: Knob = Knob { usual: 64, tiny: 2 };
 
@@ -22,8 +24,9 @@ const OPEN_ROUNDS_MAX: Knob = Knob { usual: 64, tiny: 2 };
 #[derive(Debug, Default)]
 pub struct WaitingReads {
     queue: VecDeque<Waiting>,
-    /// Bytes of the queries in `queue`.
+    /// Bytes of the queries in `queue`, and their number.
     bytes: usize,
+    commands: usize,
     /// The last round begun.
     round: u64,
     /// Rounds that too few replicas have answered yet, with their start times.
@@ -47,6 +50,7 @@ impl WaitingReads {
     /// Adds a read at the end.
     pub fn push(&mut self, ticket: Ticket, batch: Batch) {
         self.bytes += batch.len();
+        self.commands += weight(&batch);
         let round =
             mutant!(self.round + 1, "reads: a round that began before a read confirms it", self.round);
         self.queue.push_back(Waiting { ticket, batch, round });
@@ -56,6 +60,10 @@ impl WaitingReads {
     #[must_use]
     pub fn len(&self) -> usize {
         self.queue.len()
+    }
+
+    pub(crate) const fn commands(&self) -> usize {
+        self.commands
     }
 
     /// Whether no read waits.
@@ -117,13 +125,14 @@ impl WaitingReads {
     pub fn answer<P: Protocol>(&mut self, confirmed_round: u64, effects: &mut Effects<P>) {
         while let Some(read) = self.queue.pop_front_if(|read| read.round <= confirmed_round) {
             self.bytes -= read.batch.len();
+            self.commands -= weight(&read.batch);
             effects.commit(Commit::Query { ticket: read.ticket, batch: read.batch, unordered_in: None });
         }
     }
 
     /// Refuses all waiting reads, because another replica leads.
     pub fn refuse_all<P: Protocol>(&mut self, effects: &mut Effects<P>) {
-        self.bytes = 0;
+        (self.bytes, self.commands) = (0, 0);
         for read in self.queue.drain(..) {
             effects.refuse(read.ticket, read.batch, Refusal::NotLeader(None));
         }
