@@ -63,6 +63,9 @@ pub(crate) struct BackPressure {
     /// The requests that a burst may take, and those that the present one has taken.
     requests_max: usize,
     requests: usize,
+    /// The requests in it that are packed, counted by their commands, and the same for the last burst with any.
+    packed: usize,
+    last_packed: usize,
     /// The end of the present period, its longest burst, and whether one has reached the limit.
     grows_from: Time,
     longest: Duration,
@@ -124,6 +127,8 @@ impl BackPressure {
             answered: MeanSize::default(),
             requests_max: 2 * BURST_REQUESTS_MIN,
             requests: 0,
+            packed: 0,
+            last_packed: 0,
             grows_from: Time(0),
             longest: Duration::ZERO,
             is_limited: false,
@@ -134,6 +139,9 @@ impl BackPressure {
 
     pub(crate) fn requested(&mut self, commands: usize, bytes: usize) {
         self.requests += commands.max(1);
+        if commands > 1 {
+            self.packed += commands;
+        }
         self.requested.add(commands, bytes);
         self.burst_bytes += bytes + commands * self.answered.bytes();
     }
@@ -146,6 +154,9 @@ impl BackPressure {
     /// A burst has ended, and has left this backlog.
     pub(crate) fn end_burst(&mut self, began: Time, now: Time, backlog: usize) {
         let took = now.since(began);
+        if self.requests > 0 {
+            self.last_packed = std::mem::take(&mut self.packed);
+        }
         self.is_limited |=
             std::mem::take(&mut self.requests).max(backlog) >= self.requests_max.min(COMMANDS_MAX);
         self.longest = self.longest.max(took);
@@ -175,7 +186,8 @@ impl BackPressure {
     /// What the next burst may take from clients. `core_bytes` is what the core takes without a refusal.
     pub(crate) fn room(&self, backlog: usize, core_bytes: usize) -> Room {
         let distant_commands = self.peak.most.min(self.distant_commands_max);
-        if backlog >= COMMANDS_MAX.min(self.requests_max) + distant_commands {
+        // One burst of packed requests must not fill the backlog, or its phases would overlap with no others.
+        if backlog >= COMMANDS_MAX.min(self.requests_max) + distant_commands && backlog > self.last_packed {
             return Room::NONE;
         }
         let command_bytes = (self.requested.bytes() + self.answered.bytes()).clamp(1, self.bytes_max);
@@ -233,6 +245,14 @@ mod tests {
         assert_eq!(pressure.room(0, usize::MAX).bytes, 4 * 6400);
         pressure.requests_max = BURST_INPUTS_MAX;
         assert_eq!(pressure.room(0, usize::MAX).bytes, 128 * 6400);
+    }
+
+    #[test]
+    fn one_burst_of_packed_requests_does_not_fill_the_backlog() {
+        let mut pressure = BackPressure::new(Duration::ZERO);
+        (0..10).for_each(|_| pressure.requested(64, 6400));
+        pressure.end_burst(Time(0), Time(0), 640);
+        assert_eq!([640, 641].map(|backlog| pressure.room(backlog, usize::MAX).is_open()), [true, false]);
     }
 
     #[test]
