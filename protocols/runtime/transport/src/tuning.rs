@@ -65,6 +65,8 @@ const INITIAL_WINDOW_BYTES: u64 = 8 << 20;
 /// The same for a client that is near, but on another machine. Its slow start is short. With many large windows,
 /// the first requests would overflow the switch before a replica, and its peers' messages would be lost too.
 const CLIENT_WINDOW_BYTES: u64 = 32 << 10;
+/// A distant client gets more, which saves three round trips of slow start.
+const DISTANT_CLIENT_WINDOW_BYTES: u64 = 256 << 10;
 /// Unread bytes that one stream may hold at the receiver: several of the largest frames. A stream carries at most so many in a
 /// round trip. The laboratory gives a distant cluster a larger window.
 pub const STREAM_WINDOW_BYTES: u32 = 4 << 20;
@@ -187,7 +189,7 @@ pub(crate) fn transport(
 ) -> Arc<TransportConfig> {
     let is_loopback = remote.ip().to_canonical().is_loopback();
     let initial_window_bytes = if is_client && !is_loopback {
-        u64::from(tuning.in_flight_bytes).clamp(CLIENT_WINDOW_BYTES, INITIAL_WINDOW_BYTES)
+        u64::from(tuning.in_flight_bytes).clamp(CLIENT_WINDOW_BYTES, DISTANT_CLIENT_WINDOW_BYTES)
     } else {
         INITIAL_WINDOW_BYTES
     };
