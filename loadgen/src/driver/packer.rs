@@ -17,6 +17,9 @@ use crate::values::Values;
 
 /// Size of the buffers that small requests share.
 const BUFFER_BYTES: usize = 64 << 10;
+/// The size from which a request of a sweep takes no further command. A leader cannot split a request, and on a
+/// slow link, the largest one would take longer to reach all replicas than their timeout.
+const SWEEP_BYTES: usize = 128 << 10;
 
 /// Packs the commands of one connection, of one kind, until the batch is full or taken.
 #[derive(Debug)]
@@ -24,7 +27,7 @@ pub(crate) struct Packer {
     builder: BatchBuilder,
     /// Commands in the open batch.
     commands: u32,
-    /// Most commands in one batch of a load; `None` during a sweep, which packs whatever waits.
+    /// Most commands in one batch of a load; `None` during a sweep, which packs up to [`SWEEP_BYTES`].
     commands_max: Option<u32>,
     packed: Packed,
     /// The open burst: its session, the number that can continue it, and what it calls settled.
@@ -75,7 +78,10 @@ impl Packer {
         len: usize,
         write: impl FnOnce(&mut BytesMut),
     ) -> Option<Batch> {
-        let is_full = self.commands_max.is_some_and(|commands_max| self.commands >= commands_max);
+        let is_full = match self.commands_max {
+            Some(commands_max) => self.commands >= commands_max,
+            None => self.builder.len() >= SWEEP_BYTES,
+        };
         let full = if is_full { self.finish() } else { self.make_room(4 + len) };
         self.commands += 1;
         if self.burst != Some((session, number, settled)) {
@@ -159,5 +165,21 @@ impl CommandBuilder {
         }
         let expected = (op.expected != ABSENT).then_some(&self.expected[..]);
         Command::CompareAndSet { key: &self.key, expected, value: &self.value }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::BufMut;
+
+    use super::*;
+
+    #[test]
+    fn a_sweep_ends_a_request_at_the_size_of_the_largest_value() {
+        let (mut packer, bytes) = (Packer::new(), 32 << 10);
+        let mut push = |number| {
+            packer.push(SessionId(1), Sequence(number), Sequence(1), bytes, |it| it.put_bytes(0, bytes))
+        };
+        assert_eq!(Vec::from_iter((1..=9).filter_map(&mut push).map(|batch| batch.commands())), [4, 4]);
     }
 }
