@@ -16,6 +16,8 @@ use crate::plan::Point;
 
 /// The size from which values can fill a link.
 pub(super) const LARGE_BYTES: u32 = 4096;
+/// The cost of sending a datagram, on the reference processor.
+pub(super) const SEND: Duration = Duration::from_micros(15);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Machine {
@@ -51,7 +53,7 @@ impl Machine {
 
     pub(super) fn blueprint(&self) -> Result<Blueprint, String> {
         let Self { cores, speed, link_mbit_per_s, mtu, sync, disk_mb_per_s } = *self;
-        let (sync, sync_p99) = (written(sync), written(2 * sync));
+        let (sync, sync_p99, send) = (written(sync), written(2 * sync), written(SEND));
         // The kernel's costs for bytes are a tenth of the reference's, like those of counted work. A send
         // costs more, so that replicas batch even at a low load, which takes less real time. An arrival costs
         // little, so that single requests leave the capacity that batches have shown.
@@ -59,7 +61,7 @@ impl Machine {
             "processor = 'reference'\ncores = {cores}\nspeed = {speed}\n\
              bandwidth = '{link_mbit_per_s} Mbit/s'\nmtu = {mtu}\n\
              sync = '{sync}'\nsync_p99 = '{sync_p99}'\ndisk_bandwidth = '{disk_mb_per_s} MB/s'\n\
-             [costs]\nsend = '15us'\nreceive = '500ns'\n\
+             [costs]\nsend = '{send}'\nreceive = '500ns'\n\
              send_per_kb = '36ns'\nreceive_per_kb = '24ns'\nsynced_write_per_kb = '48ns'"
         );
         Blueprint::parse("simulated", &text)

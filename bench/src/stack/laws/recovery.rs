@@ -27,7 +27,7 @@ use crate::measure::load::FAULT_SLICE;
 use crate::plan::{Kind, Point, ROUND_TRIP_MIN};
 use crate::stack::conditions::Conditions;
 use crate::stack::experiment::Faults;
-use crate::stack::machine::LARGE_BYTES;
+use crate::stack::machine::{LARGE_BYTES, SEND};
 use crate::stack::numbers::{percent, seconds};
 use crate::stack::runs::{Arrivals, Load, Offer};
 
@@ -52,6 +52,8 @@ const PROMPT_FACTOR: u32 = 3;
 const PROMPT_SHARE_MIN: f64 = 0.9;
 /// The share that must be accepted beside full keys: half of what the hottest key of any seed leaves.
 const COLD_SHARE_MIN: f64 = 0.05;
+/// A replica's sends for a new connection: three for the handshake, four probes of the MTU, and the first answer.
+const HANDSHAKE_SENDS: u32 = 8;
 /// What NewReno adds to its window in each round trip, at least (RFC 9002 §7.3.3).
 const DATAGRAM_BYTES: f64 = 1200.0;
 /// The time to which a busy replica limits a turn of its loop.
@@ -231,7 +233,8 @@ fn sharing(conditions: &Conditions) -> u32 {
 /// the load, and the first write of each key. The replica also makes a handshake for each session.
 fn restart(conditions: &Conditions, operations: f64, capacity_per_s: f64) -> Duration {
     let preloaded = if conditions.point.preloads() { conditions.point.keys } else { 0 };
-    let handshakes = Duration::from_nanos(conditions.sessions() * Work::Signatures(3).time_ns());
+    let handshake = Duration::from_nanos(Work::Signatures(3).time_ns()) + HANDSHAKE_SENDS * SEND;
+    let handshakes = handshake * conditions.sessions() as u32;
     Duration::from_secs_f64((f64::from(preloaded) + operations) / capacity_per_s)
         + handshakes.div_f64(conditions.machine.speed)
 }
