@@ -35,6 +35,8 @@
 //!    higher, the read meets both conditions of point 3 and returns that version. Otherwise it begins again, and asks for versions.
 //! 8. A read need not write back a large version that its coordinator is already storing. It ends with that operation, when a write
 //!    quorum holds the version, as point 3 requires. It keeps its own timer, and sends the version itself if requests may be lost.
+//! 9. While a read asks for the versions of a large value, further ones of that key wait, and then share one operation. It begins
+//!    after all of them and answers all of them, so point 3 holds for each. A read waits for at most one phase of another.
 //!
 //! # Retries
 //!
@@ -57,6 +59,7 @@
 //! | `registers` | the registers of a replica |
 //! | `requests` | client requests |
 //! | `coordinator` | the two phases of a write, the one or two of a read |
+//! | `shared_reads` | reads that share an operation |
 //! | `operation` | the state of an operation in progress |
 //! | `replica` | answers to coordinators |
 //! | `journal` | writing to the journal, and compaction |
@@ -87,6 +90,7 @@ mod recovery;
 mod registers;
 mod replica;
 mod requests;
+mod shared_reads;
 pub mod tag;
 
 use std::collections::VecDeque;
@@ -105,6 +109,7 @@ use qlab_parts::internal::{AHEAD, HashMap, Rounds, Scratch, ShortKey, next_group
 use qlab_parts::rewriting::Rewriting;
 use qlab_parts::{Alarms, Coordinator, Incarnation, Outbox, OwnSessions};
 use registers::Registers;
+use shared_reads::SharedReads;
 
 /// An ABD replica. It holds every register and coordinates the requests that it receives.
 #[derive(Clone, Debug)]
@@ -119,6 +124,7 @@ pub struct Abd {
     settled: HashMap<ShortKey, Tag>,
     /// For each large version that is being stored, the rounds of its operations. Never iterated.
     storing: HashMap<(Bytes, Tag), Vec<u64>>,
+    shared_reads: SharedReads,
     /// Every journal record up to this one is durable.
     durable: Lsn,
     /// Answers of this replica to its own coordinator, each with the record that must be durable first.

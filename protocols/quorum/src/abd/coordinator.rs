@@ -65,7 +65,7 @@ impl Abd {
         let held = self.held(&key);
         let own = &held.0;
         if own.value_bytes() < COMPARED_BYTES_MIN.get() || self.settled.get(&key[..]) != Some(&own.tag) {
-            return self.ask_for_versions(now, client, key, held, effects);
+            return self.fetch(now, client, key, held, effects);
         }
         let (tag, phase) = (own.tag, Phase::Comparing { settled: held.0, answered: NodeSet::EMPTY });
         let round = self.begin(now, Operation { client, key, kind: CommandKind::Get, phase });
@@ -80,14 +80,28 @@ impl Abd {
             return;
         };
         answered.insert(from);
-        if tag > settled.tag {
+        if mutant!(tag > settled.tag, "abd: a read ignores a higher tag than its settled one", false) {
             let (client, key) = (*client, key.clone());
             self.operations.remove(asked);
             let held = self.held(&key);
-            self.ask_for_versions(now, client, key, held, effects);
+            self.fetch(now, client, key, held, effects);
         } else if answered.len() >= self.quorums.read {
             let version = std::mem::take(settled);
             self.conclude(asked, version, effects);
+        }
+    }
+
+    /// Asks for versions, unless the read can share the next operation that does.
+    fn fetch(
+        &mut self,
+        now: Time,
+        client: Client,
+        key: Bytes,
+        held: (Version, Lsn),
+        effects: &mut Effects<Self>,
+    ) {
+        if held.0.value_bytes() < COMPARED_BYTES_MIN.get() || !self.shared_reads.wait(&key, client) {
+            self.ask_for_versions(now, client, key, held, effects);
         }
     }
 
@@ -131,6 +145,8 @@ impl Abd {
         }
         let holders = *holders;
         let version = std::mem::take(highest);
+        mutant!(EARLY_SHARING, { self.shared_reads.join(&operation.key, operation.client) });
+        let next = self.shared_reads.next(&operation.key).map(|client| (client, operation.key.clone()));
         let enough = mutant!(self.quorums.write, SHORT_WRITE_QUORUM, self.quorums.write - 1);
         mutant!("abd: reads do not write back", enough = 0);
         // No write-back is needed if the read quorum holds no tag, or if a write quorum already holds the version.
@@ -139,6 +155,10 @@ impl Abd {
         } else {
             self.write_backs += 1;
             self.store(now, asked, version, holders, effects);
+        }
+        if let Some((client, key)) = next {
+            let held = self.held(&key);
+            self.ask_for_versions(now, client, key, held, effects);
         }
     }
 
@@ -203,6 +223,10 @@ impl Abd {
         if version.value_bytes() >= COMPARED_BYTES_MIN.get() {
             let settled = self.settled.entry(ShortKey::from_slice(&operation.key)).or_default();
             *settled = version.tag.max(*settled);
+        }
+        for (session, sequence) in self.shared_reads.take(operation.client) {
+            self.sessions.complete((session, sequence));
+            effects.reply_early(session, sequence, operation.kind.answer(version.clone()));
         }
         // Early: a write quorum holds the version durably, or the read found no version. This replica's own disk does not matter.
         effects.reply_early(session, sequence, operation.kind.answer(version));

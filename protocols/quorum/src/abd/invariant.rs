@@ -5,7 +5,7 @@ use super::Abd;
 pub(crate) fn check(abd: &Abd) {
     assert_eq!(
         abd.sessions.in_progress(),
-        abd.operations.count(),
+        abd.operations.count() + abd.shared_reads.count(),
         "the number of waiting commands differs from the number of operations"
     );
     assert!(abd.alarms.count() >= abd.operations.count(), "an operation has no alarm");

@@ -44,6 +44,7 @@ pub(crate) fn recover(
         registers,
         settled: Default::default(),
         storing: Default::default(),
+        shared_reads: Default::default(),
         durable: effects.last(),
         own: VecDeque::new(),
         outbox: Outbox::new(seat.peers()),

@@ -12,6 +12,7 @@ use crate::dynamo::store::Store;
 pub(crate) const OWN_TAG: &str = "abd: a write chooses its tag without asking other replicas";
 pub(crate) const SHORT_WRITE_QUORUM: &str =
     "abd: a read skips the write-back although the write quorum lacks one replica";
+pub(crate) const EARLY_SHARING: &str = "abd: a read shares an operation that began before it";
 pub(crate) const SAME_INCARNATION: &str = "abd: a replica keeps its incarnation after a restart";
 pub(crate) const REOPENED_SESSION: &str = "abd: an expired session can be opened again after a restart";
 pub(crate) const OLDER_REPLACES: &str = "abd: an older version replaces a later one";

@@ -97,6 +97,21 @@ fn reads_share_the_write_back_of_a_large_value() {
 }
 
 #[test]
+fn reads_of_a_large_value_that_wait_for_another_share_one_fetch() {
+    let (mut cluster, fetched) = (cluster(), Rc::new(Cell::new(0)));
+    write(&mut cluster, 0, 6, &[1; 4096]);
+    let counted = Rc::clone(&fetched);
+    cluster.network = Box::new(move |from, _, message: Message| {
+        let told = message.steps.iter().filter(|step| from == NodeId(0) && matches!(step, Step::Told { .. }));
+        counted.set(counted.get() + told.count());
+        Some(message)
+    });
+    (1..=9).for_each(|sequence| cluster.members[1].ask(8, sequence, GET));
+    cluster.settle();
+    assert_eq!((cluster.members[1].take_answers().len(), fetched.get()), (9, 2));
+}
+
+#[test]
 fn a_write_is_acknowledged_when_it_is_durable_at_a_write_quorum() {
     let mut cluster = cluster();
     open(&mut cluster, 0, 7);
