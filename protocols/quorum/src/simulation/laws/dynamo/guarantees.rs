@@ -10,7 +10,7 @@ use qlab_causality::context::{Put, Reading};
 use qlab_engine::laws::{Verdict, broken};
 use qlab_engine::world::WALL_CLOCKS_APART_MAX;
 use qlab_kernel::command::{ABSENT, FOUND, STORED};
-use qlab_kernel::{Command, Request, Time};
+use qlab_kernel::{Command, NodeId, Request, Time};
 use qlab_parts::own_sessions::Client;
 
 use super::disks::Disks;
@@ -49,7 +49,7 @@ struct Answered {
 #[derive(Clone, Debug)]
 struct Asked {
     key: Bytes,
-    /// The value to write, if it is a put.
+    /// The value to write; `None` for a deletion or a read.
     value: Option<Bytes>,
     /// Number of writes of the key that had been answered before.
     answered: usize,
@@ -113,10 +113,10 @@ impl Guarantees {
         disks: &Disks,
         core: &Dynamo,
     ) -> Verdict {
-        let Some(Asked { key, value: Some(value), at, .. }) = self.asked.get(&place).cloned() else {
-            return Ok(());
-        };
-        let Some(dot) = history.dot_of(&key, &value) else {
+        let Some(Asked { key, value, at, .. }) = self.asked.get(&place).cloned() else { return Ok(()) };
+        // Only its answer names the dot of a deletion.
+        let named = Dot { node: NodeId(number as u16), count: number >> 16 };
+        let Some(dot) = value.map_or(Some(named), |value| history.dot_of(&key, &value)) else {
             return broken(WRITTEN, format!("a put of {key:?} was acknowledged, but never recorded"));
         };
         if number != dot.count << 16 | u64::from(dot.node.0) {
