@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use qlab_gossip::GossipStore;
+use qlab_kernel::Protocol;
 use qlab_loadgen::keys::{KeyDistribution, YCSB_SKEW};
 use qlab_report::numbers::bytes;
 use qlab_system::Options;
@@ -12,7 +14,7 @@ use super::experiment::Experiment;
 use super::machine::{LARGE_BYTES, Machine, pick};
 use super::numbers::{percent, seconds};
 use crate::plan::{Draft, Placement, Plan, Point, ROUND_TRIP_MIN, System};
-use crate::registry::Registry;
+use crate::registry::{Registry, is_builtin};
 
 /// The sites of distant clusters. Their longest round trips are about 25, 75 and 140 ms.
 const NEAR: &str = "ireland+london+frankfurt";
@@ -25,6 +27,8 @@ const STATE_BYTES_MAX: u32 = 2 << 20;
 const HANDSHAKES_MAX: u32 = 2048;
 /// The largest values of a seed whose clients pack their operations into few requests.
 const PACKED_BYTES_MAX: u32 = 128;
+/// The deletions among the writes of a seed that has any.
+const DELETED_SHARE: f64 = 0.2;
 
 #[derive(Clone, Debug)]
 pub(super) struct Conditions {
@@ -40,7 +44,7 @@ pub(super) struct Conditions {
 impl Conditions {
     pub(super) fn draw(system: System, seed: u64) -> anyhow::Result<Self> {
         let chance = &mut Pcg64::seed_from_u64(seed);
-        let cell = draw_cell(system, chance);
+        let cell = draw_cell(system, chance, &mut Pcg64::seed_from_u64(!seed));
         let point = plan(seed, &cell, "", "load = 'closed:1'")?.points.remove(0);
         let machine = Machine::draw(&point, stretch(&point), chance);
         let experiment = Experiment::draw(&point, stretch(&point), chance).map_err(anyhow::Error::msg)?;
@@ -77,6 +81,11 @@ impl Conditions {
                 seconds(self.round_trip())
             )
         });
+        let operations = match (point.object_kind(), point.mix.delete_fraction()) {
+            (Some(_), _) => ", one counter".to_owned(),
+            (None, 0.0) => String::new(),
+            (None, share) => format!(", {} deletions", percent(share)),
+        };
         vec![
             format!(
                 "cluster: replicas {}, groups {}, connections {}{}",
@@ -87,7 +96,7 @@ impl Conditions {
             ),
             self.machine.line(),
             format!(
-                "workload: values of {}, {} reads, keys {} ({}), pack {}",
+                "workload: values of {}, {} reads{operations}, keys {} ({}), pack {}",
                 bytes(point.values.mean().into()),
                 percent(point.mix.read_fraction()),
                 point.keys,
@@ -106,7 +115,9 @@ fn stretch(point: &Point) -> f64 {
 
 /// Every system gets the same workload from a seed, as far as it can take it. Large clusters, large
 /// values and many connections are rare, because they take long to simulate.
-fn draw_cell(system: System, chance: &mut Pcg64) -> String {
+///
+/// `own_chance` draws the operations that only some systems have.
+fn draw_cell(system: System, chance: &mut Pcg64, own_chance: &mut Pcg64) -> String {
     let value_bytes: u32 =
         16 << pick(&[0, 0, 0, 1, 1, 2, 2, 3, 3, 4, 4, 4, 5, 5, 6, 6, 7, 8, 9, 10, 11, 12, 13], chance);
     let is_larger = chance.random_ratio(1, if value_bytes < LARGE_BYTES { 3 } else { 10 });
@@ -130,10 +141,20 @@ fn draw_cell(system: System, chance: &mut Pcg64) -> String {
     let distribution = if is_packed || system.writes_once() { KeyDistribution::Fresh } else { distribution };
     let keys = pick(&[16, 100, 500], chance).min(STATE_BYTES_MAX / value_bytes);
     let mut cell = format!(
-        "system = '{system}'\nreplicas = {replicas}\ngroups = {groups}\nconnections = {connections}\n\
-         value_bytes = {value_bytes}\nread_fraction = {read_fraction:?}\nkeys = {keys}\n\
-         key_distribution = '{distribution}'\n"
+        "system = '{system}'\nreplicas = {replicas}\nconnections = {connections}\n\
+         read_fraction = {read_fraction:?}\n"
     );
+    if system.name() == GossipStore::NAME && own_chance.random_ratio(1, 8) {
+        cell += "workload = 'g-counter'\n";
+    } else {
+        cell += &format!(
+            "groups = {groups}\nvalue_bytes = {value_bytes}\nkeys = {keys}\nkey_distribution = '{distribution}'\n"
+        );
+        let can_delete = is_builtin(system.name()) && distribution != KeyDistribution::Fresh;
+        if can_delete && own_chance.random_ratio(1, 6) {
+            cell += &format!("delete_fraction = {:.2}\n", DELETED_SHARE * (1.0 - read_fraction));
+        }
+    }
     if is_packed {
         cell += "pack = 64\ngather_us = 5000\n";
     }

@@ -13,11 +13,12 @@ use qlab_engine::laws::Verdict;
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::{Connectivity, Description, Schedule, Subject, pick};
-use qlab_kernel::Time;
+use qlab_kernel::{Request, Time};
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
 use self::laws::gossip_store::GossipStoreLaws;
+use crate::kv::objects::is_reserved;
 use crate::{Config, Exchange, GossipStore, Node, Operation, kv};
 
 /// Least upper end of the time between two actions.
@@ -70,12 +71,18 @@ impl Subject for GossipStore {
         operate(core.node_mut(), now, chance);
     }
 
+    fn adapt_request(request: Request) -> Request {
+        laws::adds::with_adds(request)
+    }
+
     fn make_extreme(config: &mut Self::Config, value_bytes: usize, chance: &mut Pcg32) {
         extreme_limits(&mut config.limits, value_bytes, chance);
     }
 
     fn check_memory(core: &Self, load: &Load) -> Verdict {
-        load.check_coordinator(core, 1)
+        // A set keeps a register for each element.
+        let shares = core.registers().filter(|(key, _)| is_reserved(key)).count();
+        Load { keys: load.keys + shares, ..*load }.check_coordinator(core, 1)
     }
 }
 

@@ -16,3 +16,19 @@ fn a_dynamo_with_a_short_write_quorum_is_violated_on_ten_busy_keys() {
     });
     assert_eq!(verdicts, [Verdict::Violated, Verdict::Converged]);
 }
+
+#[test]
+#[ignore = "a mutant is active in the whole process, so this test must run alone"]
+fn a_set_or_counter_that_drops_an_add_is_violated() {
+    for (workload, mutant) in [
+        ("g-set", "gossip: a set drops one element in 64"),
+        ("g-counter", "gossip: a counter's share lacks its earlier adds"),
+    ] {
+        let cell = format!("system = 'gossip'\nworkload = '{workload}'\nload = 'open:500'");
+        let verdicts = [Some(mutant), None].map(|mutant| {
+            activate(mutant);
+            simulate_with_any_verdict("0s", FAST, 1, "1s", &cell).row.verdict
+        });
+        assert_eq!(verdicts, [Verdict::Violated, Verdict::Converged], "{workload}");
+    }
+}

@@ -21,7 +21,7 @@ use qlab_causality::{Dot, VectorClock};
 use qlab_kernel::command::{FOUND, TOO_LARGE};
 use qlab_kernel::eventual::{Holding, KeyTag, Version};
 use qlab_kernel::limits::BATCH_BYTES_MAX;
-use qlab_kernel::{NodeId, Outcome, ReplyBody};
+use qlab_kernel::{NodeId, Outcome, ReplyBody, mutant};
 use siphasher::sip::SipHasher13;
 
 use super::Write;
@@ -92,7 +92,7 @@ impl Reading {
 }
 
 /// Whether a key is that of an object or of a share, and so of no register of clients.
-pub(super) fn is_reserved(key: &[u8]) -> bool {
+pub(crate) fn is_reserved(key: &[u8]) -> bool {
     key.starts_with(PREFIX)
 }
 
@@ -121,7 +121,8 @@ impl Objects {
                 (Operation::Count(number), dot_number(Dot { node: actor.node, count: actor.life.0.into() }))
             }
         };
-        let delta = self.by_key.get(key).unwrap_or(&kind.empty()).operate(actor, operation);
+        let object = mutant!(self.by_key.get(key), "gossip: a counter's share lacks its earlier adds", None);
+        let delta = object.unwrap_or(&kind.empty()).operate(actor, operation);
         Some(Share { key: [key, &suffix.to_be_bytes()].concat(), value: delta.encode() })
     }
 
@@ -131,6 +132,11 @@ impl Objects {
         let (Some((kind, name)), Some(value)) = (ObjectKind::parse(key), &write.value) else { return false };
         // Copied, because the elements would keep their whole message in memory.
         let Ok(share) = Object::decode(kind.kind(), Bytes::copy_from_slice(value)) else { return false };
+        mutant!("gossip: a set drops one element in 64", {
+            if kind == ObjectKind::GrowSet && write.count % 64 == 7 {
+                return true;
+            }
+        });
         match self.by_key.get_mut(key) {
             Some(object) => object.merge(&share),
             None => _ = self.by_key.insert(key.to_vec(), share),

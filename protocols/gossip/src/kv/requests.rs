@@ -77,12 +77,7 @@ impl Coordinator for GossipStore {
 
     fn take_read(&mut self, _: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
         if is_reserved(key) {
-            return self.answer_read(
-                client,
-                self.objects.read(key, self.seat.me),
-                self.registers.end(),
-                effects,
-            );
+            return self.answer_read(client, self.read_object(key), self.registers.end(), effects);
         }
         let register = self.registers.get(key);
         let body = match register.and_then(|register| register.write.value.clone()) {
@@ -94,6 +89,10 @@ impl Coordinator for GossipStore {
 }
 
 impl GossipStore {
+    pub(crate) fn read_object(&self, key: &[u8]) -> ReplyBody {
+        self.objects.read(key, self.seat.me)
+    }
+
     /// The answer shows writes up to this position of the feed.
     fn answer_read(
         &mut self,

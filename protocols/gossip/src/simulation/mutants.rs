@@ -21,6 +21,8 @@ pub(crate) const MUTANTS: &[Mutant<GossipStore>] = &[
     mutant("gossip: a cursor of an earlier life counts", &["L"]).within(1_000),
     mutant("gossip: the clock ignores the timestamps of peers", &["panic"]).within(1_000),
     mutant("gossip: a tombstone is removed before all replicas have it", &["L", "E3"]),
+    mutant("gossip: a set drops one element in 64", &["E4"]),
+    mutant("gossip: a counter's share lacks its earlier adds", &["E4"]),
     // Objects and membership.
     mutant("crdt: a merge sums the counters", &["C2"]),
     mutant(REMOVES_CONCURRENT, &["C2"]),

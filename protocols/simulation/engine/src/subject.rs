@@ -136,6 +136,12 @@ pub trait Subject: Protocol + 'static {
     /// A replica acts without a request of a client.
     fn act(_core: &mut Self, _now: Time, _chance: &mut Pcg32) {}
 
+    /// Replaces commands of a client's request by ones that only this system has. Its own laws judge them.
+    #[doc(hidden)]
+    fn adapt_request(request: Request) -> Request {
+        request
+    }
+
     /// Whether this replica's clock always shows the true time, which the others must find out. It begins at [`TRUE_TIME_STARTS`].
     fn has_true_time(_node: NodeId, _config: &Self::Config) -> bool {
         false

@@ -12,7 +12,9 @@ use qlab_kernel::client::{AnswerBody, answers};
 use qlab_kernel::command::{DELETED, FOUND, STORED};
 use qlab_kernel::{Command, NodeId, Request, SessionId, Time};
 
+use super::adds::Adds;
 use super::gossip::GossipLaws;
+use crate::kv::objects::is_reserved;
 use crate::{GossipStore, kv};
 
 const EQUAL: &str = "E1 running replicas hold the same values once their hashes are equal";
@@ -31,6 +33,7 @@ pub struct GossipStoreLaws {
     /// The key of every read.
     read_keys: HashMap<(SessionId, u64), u64>,
     history: History,
+    adds: Adds,
 }
 
 impl Laws<GossipStore> for GossipStoreLaws {
@@ -42,6 +45,7 @@ impl Laws<GossipStore> for GossipStoreLaws {
             writes: BTreeMap::new(),
             read_keys: HashMap::new(),
             history: History::default(),
+            adds: Adds::default(),
         }
     }
 
@@ -50,7 +54,12 @@ impl Laws<GossipStore> for GossipStoreLaws {
         for burst in batch.bursts() {
             for (sequence, command) in burst.commands() {
                 let (key, value) = match Command::parse(command) {
-                    Ok(Command::Put { key, value }) => (number(key), number(value)),
+                    Ok(Command::Put { key, value }) => {
+                        if self.adds.asked((burst.session, sequence.0), key, value) {
+                            continue;
+                        }
+                        (number(key), number(value))
+                    }
                     Ok(Command::Delete { key }) => (number(key), ABSENT),
                     Ok(Command::Get { key }) => {
                         self.read_keys.insert((burst.session, sequence.0), number(key));
@@ -111,7 +120,8 @@ impl Laws<GossipStore> for GossipStoreLaws {
             None => Ok(()),
         };
         report(WRITTEN, findings.unwritten)?;
-        report(KEPT, findings.lost)
+        report(KEPT, findings.lost)?;
+        self.adds.check(store, replicas.iter().map(|(node, ..)| *node).collect())
     }
 }
 
@@ -122,6 +132,9 @@ impl GossipStoreLaws {
             match answer.body {
                 AnswerBody::Written(outcomes) => {
                     for (command, outcome) in commands.zip(outcomes.iter()) {
+                        if outcome.status == STORED {
+                            self.adds.acknowledged(command, node);
+                        }
                         if let (STORED | DELETED, Some((write, by @ None))) =
                             (outcome.status, self.writes.get_mut(&command))
                         {
@@ -146,7 +159,8 @@ impl GossipStoreLaws {
 
 /// The value of every key that has one.
 fn values(store: &GossipStore) -> BTreeMap<u64, &Bytes> {
-    store.registers().filter_map(|(key, write)| Some((number(key), write.value.as_ref()?))).collect()
+    let registers = store.registers().filter(|(key, _)| !is_reserved(key));
+    registers.filter_map(|(key, write)| Some((number(key), write.value.as_ref()?))).collect()
 }
 
 /// The number with which the keys and values of simulated clients begin.

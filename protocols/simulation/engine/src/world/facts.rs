@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use qlab_checker::Model;
-use qlab_kernel::NodeSet;
+use qlab_kernel::{NodeSet, Request};
 use qlab_machines::MachineKind;
 use rand_pcg::Pcg32;
 
@@ -20,6 +20,7 @@ pub(crate) struct Facts {
     pub(crate) local_sessions: bool,
     pub(crate) linearizable: bool,
     pub(crate) acts: bool,
+    pub(crate) adapt_request: fn(Request) -> Request,
     pub(crate) steady_clocks: bool,
     pub(crate) reach: Reach,
     pub(crate) convergence_timeout: Duration,
@@ -53,6 +54,7 @@ impl Facts {
             local_sessions: S::LOCAL_SESSIONS,
             linearizable: S::LINEARIZABLE,
             acts: S::ACTS,
+            adapt_request: S::adapt_request,
             steady_clocks: S::STEADY_CLOCKS,
             reach: S::REACH,
             convergence_timeout: S::convergence_timeout(config),
