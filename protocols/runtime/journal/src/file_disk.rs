@@ -13,7 +13,7 @@ use rustix::fs::{FallocateFlags, FlockOperation, OFlags, SeekFrom};
 use rustix::io::Errno;
 
 use crate::Disk;
-use crate::frame::{BLOCK_BYTES, Frame, HEADER_BYTES};
+use crate::frame::{BLOCK_BYTES, Frame, HEADER_BYTES, padding_to_block};
 use crate::mark::MARK_SEGMENT;
 
 const SUFFIX: &str = ".segment";
@@ -171,7 +171,7 @@ impl Disk for FileDisk {
     fn write_at(&mut self, segment: u64, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let is_aligned = offset.is_multiple_of(BLOCK_BYTES as u64) && bytes.len().is_multiple_of(BLOCK_BYTES);
         if let Some(mut memory) = self.direct.take_if(|_| is_aligned && segment != MARK_SEGMENT) {
-            match self.file(segment)?.write_at(offset, aligned_copy(&mut memory, bytes), true) {
+            match self.file(segment)?.write_at(offset, aligned(&mut memory, bytes), true) {
                 // The file system refuses the flag or this alignment. All further writes go to the cache.
                 Err(error) if error.kind() == io::ErrorKind::InvalidInput => {}
                 written => {
@@ -225,11 +225,14 @@ fn written_ranges(file: &File, length: u64) -> io::Result<Vec<Range<u64>>> {
     Ok(ranges)
 }
 
-/// Copies `bytes` to an address in `memory` that is a multiple of the size of a block.
-fn aligned_copy<'a>(memory: &'a mut Vec<u8>, bytes: &[u8]) -> &'a [u8] {
+/// `bytes` at an address that is a multiple of the size of a block. That may take a copy in `memory`.
+fn aligned<'a>(memory: &'a mut Vec<u8>, bytes: &'a [u8]) -> &'a [u8] {
+    if padding_to_block(bytes) == 0 {
+        return bytes;
+    }
     memory.clear();
     memory.reserve(BLOCK_BYTES + bytes.len());
-    let start = memory.as_ptr().addr().next_multiple_of(BLOCK_BYTES) - memory.as_ptr().addr();
+    let start = padding_to_block(memory);
     memory.resize(start, 0);
     memory.extend_from_slice(bytes);
     &memory[start..]

@@ -23,6 +23,11 @@ const CHECKSUM_AT: usize = HEADER_BYTES - 4;
 /// so that no calculation overflows.
 const COUNT_MAX: u64 = u64::MAX / 2;
 
+/// The distance from the address of `bytes` to the next multiple of the size of a block.
+pub(crate) fn padding_to_block(bytes: &[u8]) -> usize {
+    bytes.as_ptr().addr().next_multiple_of(BLOCK_BYTES) - bytes.as_ptr().addr()
+}
+
 /// The replica that a journal belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {

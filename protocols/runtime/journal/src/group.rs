@@ -4,7 +4,7 @@ use qlab_kernel::limits::RECORD_BYTES_MAX;
 use qlab_kernel::{Lsn, Wire};
 
 use crate::JournalError;
-use crate::frame::{HEADER_BYTES, LENGTH_BYTES, frame_bytes};
+use crate::frame::{HEADER_BYTES, LENGTH_BYTES, frame_bytes, padding_to_block};
 
 /// Maximum size of a commit frame in bytes. It also bounds the memory of pending records. It is several times the data that a
 /// protocol's windows let wait for the disk, so a host sees high pressure long before it has to wait.
@@ -13,8 +13,10 @@ pub const GROUP_BYTES_MAX: usize = 32 << 20;
 /// The records appended since the last commit.
 #[derive(Debug)]
 pub(crate) struct Group {
-    /// Room for the frame header, then the payload.
+    /// Padding, room for the frame header, then the payload.
     bytes: Vec<u8>,
+    /// The frame begins at the address of a block, unless the buffer has just grown. A direct write then needs no copy.
+    padding: usize,
     records: u32,
     next: Lsn,
     needed_from: Lsn,
@@ -24,7 +26,7 @@ pub(crate) struct Group {
 impl Group {
     /// An empty group whose first record will be `next` and whose frame is at most `limit_bytes` long.
     pub(crate) fn new(next: Lsn, needed_from: Lsn, limit_bytes: usize) -> Self {
-        Self { bytes: vec![0; HEADER_BYTES], records: 0, next, needed_from, limit_bytes }
+        Self { bytes: vec![0; HEADER_BYTES], padding: 0, records: 0, next, needed_from, limit_bytes }
     }
 
     /// Adds a record. Panics unless `lsn` follows the last one; on an error nothing is added.
@@ -72,6 +74,7 @@ impl Group {
     pub(crate) fn hand_over(&mut self, to: &mut Self) {
         assert!(to.is_empty() && to.next == self.first(), "groups are handed over in order");
         std::mem::swap(&mut self.bytes, &mut to.bytes);
+        std::mem::swap(&mut self.padding, &mut to.padding);
         to.records = std::mem::take(&mut self.records);
         to.next = self.next;
         to.needed_from = self.needed_from;
@@ -80,12 +83,13 @@ impl Group {
     /// Returns the frame, padded with zeros to its end and `ahead` bytes beyond. The caller fills in the header.
     pub(crate) fn frame(&mut self, ahead: usize) -> &mut [u8] {
         let whole = frame_bytes(self.payload_bytes()) + ahead;
-        self.bytes.resize(whole, 0);
-        &mut self.bytes
+        self.bytes.resize(self.padding + whole, 0);
+        &mut self.bytes[self.padding..]
     }
 
     pub(crate) fn clear(&mut self) {
-        self.bytes.truncate(HEADER_BYTES);
+        self.padding = padding_to_block(&self.bytes);
+        self.bytes.resize(self.padding + HEADER_BYTES, 0);
         self.records = 0;
     }
 
@@ -95,11 +99,11 @@ impl Group {
 
     /// Whether more than half of the room is taken.
     pub(crate) const fn is_half_full(&self) -> bool {
-        self.bytes.len() > self.limit_bytes / 2
+        HEADER_BYTES + self.payload_bytes() > self.limit_bytes / 2
     }
 
     pub(crate) const fn payload_bytes(&self) -> usize {
-        self.bytes.len() - HEADER_BYTES
+        self.bytes.len() - self.padding - HEADER_BYTES
     }
 
     pub(crate) const fn records(&self) -> u32 {
@@ -116,5 +120,21 @@ impl Group {
 
     pub(crate) const fn needed_from(&self) -> Lsn {
         self.needed_from
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_frame_in_a_used_buffer_begins_at_a_block() {
+        let mut group = Group::new(Lsn(1), Lsn(1), GROUP_BYTES_MAX);
+        group.frame(1 << 16);
+        group.clear();
+        group.push(Lsn(1), &7_u64).unwrap();
+        let frame = group.frame(0);
+        assert_eq!((padding_to_block(frame), frame.len()), (0, frame_bytes(12)));
+        assert_eq!(frame[HEADER_BYTES..][..13], [8, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0]);
     }
 }
