@@ -4,7 +4,7 @@
 //! # Overview
 //!
 //! Each key is an independent register. Every replica holds every register, serves clients, and coordinates the requests that it
-//! receives. Operations share messages and do not wait for each other.
+//! receives. Operations share messages. Only reads of one large value wait for each other (point 9).
 //!
 //! - A write asks a read quorum for the highest [`Tag`], then stores its value with a higher tag at a write quorum.
 //! - A read asks a read quorum for its versions and selects the highest. Unless a write quorum already holds that version, the

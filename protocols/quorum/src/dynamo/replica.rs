@@ -50,6 +50,9 @@ impl Dynamo {
             // Early: the report of a gap promises nothing.
             return self.outbox.early(from, Step::Told { round, state: State::default() });
         };
+        if lsn <= last_record {
+            self.note_hint(from, &key);
+        }
         if has_value && lsn <= last_record {
             // Without a comparison, this is only a late copy.
             if self.differing.contains(from) {

@@ -26,6 +26,8 @@ pub(crate) struct Entry {
     pub(crate) round: u64,
     /// When a write sent the state of this round to the homes; `None` if none did.
     pub(crate) sent_at: Option<Time>,
+    /// Of a tombstone: a stand-in has sent a state of the key since the first examination began.
+    pub(crate) is_hinted: bool,
 }
 
 impl Keyed for Entry {

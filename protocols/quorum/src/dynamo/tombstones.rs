@@ -9,7 +9,7 @@ use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, NodeId, NodeSet, Time, mutant};
 
 use super::Dynamo;
-use super::content::State;
+use super::content::{State, is_tombstone};
 use super::digest::Digest;
 use super::operation::{Operation, Task};
 
@@ -54,9 +54,22 @@ impl Dynamo {
 
     fn examine_tombstone(&mut self, now: Time, timer: &Timer, effects: &mut Effects<Self>) {
         let Timer { ref key, examination, .. } = *timer;
-        let is_held = self.store.get(key).is_some_and(|entry| entry.digest == examination.deletion);
-        if is_held && self.homes_of(key).contains(self.seat.me) {
-            self.confirm_tombstone(now, key, examination, effects);
+        let is_home = self.homes_of(key).contains(self.seat.me);
+        let held = self.store.get_mut(key).filter(|entry| is_home && entry.digest == examination.deletion);
+        let Some(entry) = held else { return };
+        if matches!(examination.asked, Asked::All) {
+            entry.is_hinted = false;
+        }
+        self.confirm_tombstone(now, key, examination, effects);
+    }
+
+    /// A replica has sent a state that changes nothing here. If it is a stand-in, it may hold nothing at both
+    /// examinations, although it has sent copies of an older value in between.
+    pub(super) fn note_hint(&mut self, from: NodeId, key: &[u8]) {
+        if !self.homes_of(key).contains(from)
+            && let Some(entry) = self.store.get_mut(key)
+        {
+            entry.is_hinted = is_tombstone(&entry.state);
         }
     }
 
@@ -149,8 +162,10 @@ impl Dynamo {
         deletion: Digest,
         effects: &mut Effects<Self>,
     ) {
-        let is_unchanged =
-            self.store.get(key).is_some_and(|entry| entry.digest == deletion && entry.lsn <= self.durable);
+        let is_unchanged = self
+            .store
+            .get(key)
+            .is_some_and(|entry| entry.digest == deletion && entry.lsn <= self.durable && !entry.is_hinted);
         if is_unchanged {
             self.operations.remove(round);
             self.counts.buried += 1;
