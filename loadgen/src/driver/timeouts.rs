@@ -5,7 +5,8 @@
 //!
 //! - If a later command of its lane was answered, it was lost or ignored. It is sent again.
 //! - If its group has named another leader, or has answered later commands, its connection moves. So it does
-//!   if the group has answered another connection's probe since, and is now silent again.
+//!   if the group has answered another connection's probe since, and is now silent again. In a closed loop, a
+//!   connection that still gets answers stays in spite of later ones, until the longest wait is over.
 //! - Otherwise the whole group is silent. Only its scout moves, and the other connections wait: see `moving`.
 //!
 //! This follows TCP's loss detection by time, with a probe for the tail (RFC 8985).
@@ -134,7 +135,8 @@ impl Driver {
         // would only send their commands again.
         let is_served = !self.may_be_censored
             && matches!(self.load, Load::Closed { .. })
-            && self.links[link].answered_ns[kind as usize] > lately_ns;
+            && self.links[link].answered_ns[kind as usize] > lately_ns
+            && now_ns.saturating_sub(since_ns) < self.patience_max_ns();
         mutant!("client: a closed loop leaves a slow replica", is_served = false);
         let is_overtaken = progress.sent_ns[kind as usize] > since_ns && !is_served;
         let is_moving = progress.is_moving(kind, since_ns, lately_ns);
@@ -197,9 +199,14 @@ impl Driver {
     pub(super) fn patience_ns(&self, link: usize, now_ns: u64) -> u64 {
         let progress = &self.by_group[self.groups.of_number(link)].progress;
         let doublings = progress.timeouts.saturating_sub(1).min(DOUBLINGS_MAX);
-        let (timeout_ns, give_up_ns) = (nanoseconds(self.config.timeout), nanoseconds(self.config.give_up));
+        let timeout_ns = nanoseconds(self.config.timeout);
         let queue_ns = 2 * progress.queued_until_ns.saturating_sub(now_ns);
         let patience_ns = timeout_ns.saturating_mul(1 << doublings).saturating_add(queue_ns);
-        patience_ns.min(give_up_ns / 4 * 3).max(timeout_ns)
+        patience_ns.min(self.patience_max_ns()).max(timeout_ns)
+    }
+
+    /// The longest wait leaves time for another attempt before a command is given up.
+    fn patience_max_ns(&self) -> u64 {
+        nanoseconds(self.config.give_up) / 4 * 3
     }
 }
