@@ -89,13 +89,16 @@ impl Subject for Jolteon {
         at_most("bytes of a client's requests", share, config.client_bytes_max + request_bytes)?;
         at_most("outlines", core.outlines.len(), core.seat.peers().len() * config.outlines_max)?;
         // A round has a proposal and a certified block. A restart forgets which proposal was the first.
-        let (mut further_bytes, mut earlier) = (0, [None; 2]);
-        for block in core.tree.pending_blocks() {
-            let round = block.id.round;
-            if earlier[0] == Some(round) {
-                further_bytes += block.requests.bytes().max(1);
+        // So all but two blocks of a round come from the journal, and the two new ones may be the largest.
+        let mut sizes: Vec<_> =
+            core.tree.pending_blocks().map(|block| (block.id.round, block.requests.bytes().max(1))).collect();
+        sizes.sort_unstable();
+        let mut further_bytes = 0;
+        for three in sizes.windows(3) {
+            let ((round, bytes), (last_round, _)) = (three[0], three[2]);
+            if round == last_round {
+                further_bytes += bytes;
             }
-            earlier = [earlier[1], Some(round)];
         }
         at_most(
             "bytes of uncommitted blocks beyond two for each round",
