@@ -18,7 +18,6 @@ use rand::RngExt;
 use rand_pcg::Pcg32;
 
 use self::laws::gossip_store::GossipStoreLaws;
-use crate::kv::objects::is_reserved;
 use crate::{Config, Exchange, GossipStore, Node, Operation, kv};
 
 /// Least upper end of the time between two actions.
@@ -80,9 +79,8 @@ impl Subject for GossipStore {
     }
 
     fn check_memory(core: &Self, load: &Load) -> Verdict {
-        // A set keeps a register for each element.
-        let shares = core.registers().filter(|(key, _)| is_reserved(key)).count();
-        Load { keys: load.keys + shares, ..*load }.check_coordinator(core, 1)
+        // The laws, which know the adds, limit the number of shares.
+        Load { keys: load.keys + laws::adds::shares(core), ..*load }.check_coordinator(core, 1)
     }
 }
 

@@ -130,7 +130,11 @@ impl Subject for Jolteon {
     }
 
     fn takes_part(core: &Self) -> bool {
-        !core.safety.has_timed_out() && core.stable().index <= core.applied
+        core.stable().index <= core.applied
+    }
+
+    fn has_left_leader(core: &Self) -> bool {
+        core.safety.has_timed_out()
     }
 
     fn nodes(drawn: usize) -> usize {

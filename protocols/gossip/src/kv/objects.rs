@@ -132,11 +132,9 @@ impl Objects {
         let (Some((kind, name)), Some(value)) = (ObjectKind::parse(key), &write.value) else { return false };
         // Copied, because the elements would keep their whole message in memory.
         let Ok(share) = Object::decode(kind.kind(), Bytes::copy_from_slice(value)) else { return false };
-        mutant!("gossip: a set drops one element in 64", {
-            if kind == ObjectKind::GrowSet && write.count % 64 == 7 {
-                return true;
-            }
-        });
+        if mutant!(false, DROPPED_ELEMENT, crate::mutants::drops_element(kind, write)) {
+            return true;
+        }
         match self.by_key.get_mut(key) {
             Some(object) => object.merge(&share),
             None => _ = self.by_key.insert(key.to_vec(), share),

@@ -116,8 +116,8 @@ impl Peer {
     /// The peer has taken in the feed up to `position`. Each of the `replicas` may accept an equal share of what the peer takes in.
     /// The feed has the writes of all of them but the peer, so it then grows more slowly than it is sent, and the exchange ends.
     ///
-    /// One of few writers in a large cluster gets more, or its clients would wait for a timeout. That share falls as soon as
-    /// others add to the feed.
+    /// One of few writers in a large cluster gets more, or its clients would wait for a timeout. That share falls once the
+    /// peer acknowledges batches with the writes of others.
     pub(super) fn note_received(&mut self, now: Time, position: Position, replicas: usize, config: &Config) {
         self.sent = self.sent.max(position);
         while let Some((_, size)) = self.in_flight.pop_front_if(|(until, _)| *until <= position) {

@@ -8,6 +8,8 @@ use qlab_engine::mutants::{Mutant, mutant};
 
 use crate::GossipStore;
 use crate::crdt::Dot;
+use crate::kv::Write;
+use crate::kv::objects::ObjectKind;
 
 pub(crate) const MUTANTS: &[Mutant<GossipStore>] = &[
     // The store. Four bugs that need a rare schedule have scenarios in the crate's own tests instead.
@@ -21,7 +23,7 @@ pub(crate) const MUTANTS: &[Mutant<GossipStore>] = &[
     mutant("gossip: a cursor of an earlier life counts", &["L"]).within(1_000),
     mutant("gossip: the clock ignores the timestamps of peers", &["panic"]).within(1_000),
     mutant("gossip: a tombstone is removed before all replicas have it", &["L", "E3"]),
-    mutant("gossip: a set drops one element in 64", &["E4"]),
+    mutant(DROPPED_ELEMENT, &["E4"]),
     mutant("gossip: a counter's share lacks its earlier adds", &["E4"]),
     // Objects and membership.
     mutant("crdt: a merge sums the counters", &["C2"]),
@@ -47,4 +49,10 @@ pub(crate) fn with_equal_values(values: &BTreeMap<Dot, Bytes>, mut dots: Vec<Dot
     let removed: Vec<&Bytes> = dots.iter().filter_map(|dot| values.get(dot)).collect();
     dots.extend(values.iter().filter(|(_, value)| removed.contains(value)).map(|(dot, _)| *dot));
     dots
+}
+
+pub(crate) const DROPPED_ELEMENT: &str = "gossip: a set drops one element in 64";
+
+pub(crate) fn drops_element(kind: ObjectKind, write: &Write) -> bool {
+    kind == ObjectKind::GrowSet && write.count % 64 == 7
 }

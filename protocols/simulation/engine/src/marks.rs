@@ -75,7 +75,7 @@ impl Marks {
             LockEvent::Fenced => self.add("stale holders fenced off", 1),
             LockEvent::Aborted => self.add("victims of deadlocks", 1),
             LockEvent::Expired => self.add("owners outlived their lease", 1),
-            LockEvent::Nothing | LockEvent::Stolen(..) => {}
+            LockEvent::Nothing | LockEvent::Restarted(_) | LockEvent::Stolen(..) => {}
         }
     }
 

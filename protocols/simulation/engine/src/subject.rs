@@ -122,6 +122,12 @@ pub trait Subject: Protocol + 'static {
         true
     }
 
+    /// Whether a replica has voted against the leader that it still names.
+    #[doc(hidden)]
+    fn has_left_leader(_core: &Self) -> bool {
+        false
+    }
+
     /// Largest difference between the rates of two clocks that is safe, in parts per million. `None` if safety does not depend on
     /// clocks; otherwise no clock jumps.
     fn clock_drift_ppm_max(_config: &Self::Config) -> Option<u32> {

@@ -10,7 +10,7 @@ use qlab_engine::laws::{Laws, ObservedBurst, Verdict, Violation, broken};
 use qlab_engine::world::WALL_CLOCKS_APART_MAX;
 use qlab_kernel::client::{AnswerBody, answers};
 use qlab_kernel::command::{DELETED, FOUND, STORED};
-use qlab_kernel::{Command, NodeId, Request, SessionId, Time};
+use qlab_kernel::{Command, Lsn, NodeId, Request, SessionId, Time};
 
 use super::adds::Adds;
 use super::gossip::GossipLaws;
@@ -76,8 +76,16 @@ impl Laws<GossipStore> for GossipStoreLaws {
 
     fn after_burst(&mut self, burst: &ObservedBurst<'_, GossipStore>) -> Verdict {
         self.now = burst.now;
-        burst.output.answers.iter().for_each(|(_, frame)| self.note_answers(burst.node, frame));
+        for (_, frame) in &burst.output.answers {
+            self.note_answers(burst.node, frame)?;
+        }
+        self.adds.check_shares(burst.core)?;
         self.nodes.check_incarnations(burst.node, burst.core.node())
+    }
+
+    fn started(&mut self, _: usize, _: Lsn) -> Verdict {
+        self.adds.lives += 1;
+        Ok(())
     }
 
     fn missing(&mut self, replicas: &[(NodeId, Time, &GossipStore)]) -> Result<Option<String>, Violation> {
@@ -108,7 +116,9 @@ impl Laws<GossipStore> for GossipStoreLaws {
         for (write, acknowledged_by) in self.writes.values() {
             // A write may be lost with the disk of the only replica that held it.
             let is_kept = replicas.iter().any(|(node, ..)| Some(*node) == *acknowledged_by);
-            history.write(if is_kept { *write } else { Write { acknowledged_ns: NEVER_NS, ..*write } });
+            // If it is not lost, it had its timestamp by the time of its acknowledgement.
+            let unsure = Write { acknowledged_ns: NEVER_NS, seen_ns: write.acknowledged_ns, ..*write };
+            history.write(if is_kept { *write } else { unsure });
             history.read(write.key, NEVER_NS, values.get(&write.key).map(|value| number(value)));
         }
         let findings =
@@ -126,15 +136,13 @@ impl Laws<GossipStore> for GossipStoreLaws {
 }
 
 impl GossipStoreLaws {
-    fn note_answers(&mut self, node: NodeId, frame: &[u8]) {
+    fn note_answers(&mut self, node: NodeId, frame: &[u8]) -> Verdict {
         for answer in answers(frame).map(|answer| answer.expect("correct replicas send valid answers")) {
             let commands = (answer.first.0..).map(|sequence| (answer.session, sequence));
             match answer.body {
                 AnswerBody::Written(outcomes) => {
                     for (command, outcome) in commands.zip(outcomes.iter()) {
-                        if outcome.status == STORED {
-                            self.adds.acknowledged(command, node);
-                        }
+                        self.adds.answered(command, outcome.status, node)?;
                         if let (STORED | DELETED, Some((write, by @ None))) =
                             (outcome.status, self.writes.get_mut(&command))
                         {
@@ -154,6 +162,7 @@ impl GossipStoreLaws {
                 AnswerBody::Refused(_) | AnswerBody::Moved(_) => {}
             }
         }
+        Ok(())
     }
 }
 

@@ -11,7 +11,7 @@
 //! | L7 | Waiting owners form no cycle. They wait only for owners that the policy permits by age. A victim claims no lock. |
 //!
 //! A victim of a deadlock may rely for a while on a lock that it has lost. Fencing tokens protect the resource in this case, so L2
-//! does not apply to victims. After the last fault no client renews its lease, and the simulation ends only when all owners have
+//! does not apply to a victim until it has restarted. After the last fault no client renews its lease, and the simulation ends only when all owners have
 //! expired. The tests of the state machine check that queues are served in order.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,8 +41,10 @@ pub(crate) struct LockLaws {
     granted: BTreeSet<LockId>,
     /// The token of each register, in the newest state seen.
     registers: BTreeMap<LockId, (Index, Token)>,
-    /// Owners that were ever victims.
+    /// Victims whose clients have not heard of their restart.
     victims: BTreeSet<OwnerId>,
+    /// The index of the newest state seen.
+    newest: Index,
     /// Grants reported to clients, in order.
     reported: Vec<(LockId, Token)>,
     /// The largest token of each lock in `reported`.
@@ -66,7 +68,10 @@ impl LockLaws {
     /// Checks the state after a burst, before the output of the burst leaves the process.
     pub(crate) fn after_burst(&mut self, index: Index, locks: &Locks) -> Verdict {
         let owners: BTreeMap<OwnerId, bool> = locks.owners().collect();
-        self.victims.extend(owners.iter().filter(|(_, aborted)| **aborted).map(|(owner, _)| *owner));
+        if index > self.newest {
+            self.newest = index;
+            self.victims.extend(owners.iter().filter(|(_, aborted)| **aborted).map(|(owner, _)| *owner));
+        }
         for (id, lock) in locks.locks() {
             self.tokens(id, lock)?;
             claims(id, lock, &owners)?;
@@ -104,6 +109,10 @@ impl LockLaws {
                 L3,
                 format!("client {client} released lock {lock} with token {token} of another client"),
             ),
+            LockEvent::Restarted(owner) => {
+                self.victims.remove(&owner);
+                Ok(())
+            }
             LockEvent::Nothing
             | LockEvent::Written(..)
             | LockEvent::Fenced

@@ -65,6 +65,8 @@ pub(crate) enum LockEvent {
     Fenced,
     /// The owner is the victim of a deadlock, and claims nothing any more.
     Aborted,
+    /// A victim may claim locks again.
+    Restarted(OwnerId),
     /// The owner has expired.
     Expired,
     /// The service released a lock of another client.
@@ -145,6 +147,7 @@ impl OwnerView {
             (LockRequest::Renew, _) => _ = self.holder.hear(number, outcome, local),
             (LockRequest::Restart, lock::RESTARTED) => {
                 (self.aborted, self.waits_for) = (false, None);
+                return LockEvent::Restarted(self.owner);
             }
             (
                 LockRequest::Acquire(lock, mode)

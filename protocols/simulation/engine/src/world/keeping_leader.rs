@@ -83,7 +83,9 @@ impl World<'_> {
     fn await_correct_leader(&mut self, timeout: Duration) -> Result<Option<usize>, Violation> {
         let may_disagree = self.facts.tolerates_byzantine_replicas;
         let end = self.now + if may_disagree { timeout * TIMEOUTS } else { self.facts.convergence_timeout };
-        let leader_of = |replica: &dyn Replica| replica.leader().filter(|_| replica.takes_part());
+        let leader_of = |replica: &dyn Replica| {
+            replica.leader().filter(|_| replica.takes_part() && !replica.has_left_leader())
+        };
         loop {
             let named: Vec<_> = self.correct_processes().map(|(_, it)| leader_of(it?)).collect();
             let agreed = named.first().copied().flatten().filter(|_| named.iter().all(|it| *it == named[0]));

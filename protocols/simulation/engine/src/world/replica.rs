@@ -68,6 +68,7 @@ pub(crate) trait Replica: Any {
     fn members(&self) -> Option<Members>;
     fn change_members(&mut self, voters: NodeSet);
     fn takes_part(&self) -> bool;
+    fn has_left_leader(&self) -> bool;
     fn committed(&self) -> u64;
     fn act(&mut self, now: Time, chance: &mut Pcg32);
     fn view_of(&self, message: &Message) -> Option<Term>;
@@ -134,6 +135,10 @@ impl<S: Subject> Replica for Running<S> {
 
     fn takes_part(&self) -> bool {
         S::takes_part(self.core())
+    }
+
+    fn has_left_leader(&self) -> bool {
+        S::has_left_leader(self.core())
     }
 
     fn committed(&self) -> u64 {

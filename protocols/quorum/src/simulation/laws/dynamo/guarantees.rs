@@ -9,7 +9,7 @@ use qlab_causality::Dot;
 use qlab_causality::context::{Put, Reading};
 use qlab_engine::laws::{Verdict, broken};
 use qlab_engine::world::WALL_CLOCKS_APART_MAX;
-use qlab_kernel::command::{ABSENT, FOUND, STORED};
+use qlab_kernel::command::{ABSENT, DELETED, FOUND, STORED};
 use qlab_kernel::{Command, NodeId, Request, Time};
 use qlab_parts::own_sessions::Client;
 
@@ -22,6 +22,7 @@ use crate::simulation::laws::clients::{Reply, commands, replies};
 const WRITTEN: &str = "V7 acknowledged writes are durable on a write quorum";
 const DOT: &str = "V1 the answer to a put contains its dot";
 const LAST: &str = "V2 with last writer wins, no write loses to an earlier one";
+const ANSWERED: &str = "V9 a read does not fail";
 const READ: &str = "V7 with intersecting quorums, reads reflect all writes acknowledged before";
 
 /// Requests and answered writes.
@@ -39,6 +40,7 @@ pub(crate) struct Guarantees {
 
 #[derive(Clone, Copy, Debug)]
 struct Answered {
+    client: Client,
     dot: Dot,
     /// Lower bound for the time of the first request.
     asked_at: Time,
@@ -95,10 +97,11 @@ impl Guarantees {
     pub(crate) fn check(&mut self, frame: &[u8], history: &History, disks: &Disks, core: &Dynamo) -> Verdict {
         for (client, reply) in replies(frame) {
             match reply {
-                Reply::Written(outcome) if outcome.status == STORED => {
+                Reply::Written(outcome) if matches!(outcome.status, STORED | DELETED) => {
                     self.written(client, outcome.number, history, disks, core)?
                 }
                 Reply::Read((FOUND | ABSENT, value)) => self.read(client, value, history)?,
+                Reply::Read((status, _)) => broken(ANSWERED, format!("a read fails with status {status}"))?,
                 _ => {}
             }
         }
@@ -116,9 +119,16 @@ impl Guarantees {
         let Some(Asked { key, value, at, .. }) = self.asked.get(&place).cloned() else { return Ok(()) };
         // Only its answer names the dot of a deletion.
         let named = Dot { node: NodeId(number as u16), count: number >> 16 };
-        let Some(dot) = value.map_or(Some(named), |value| history.dot_of(&key, &value)) else {
-            return broken(WRITTEN, format!("a put of {key:?} was acknowledged, but never recorded"));
+        let dot = match value {
+            Some(value) => history.dot_of(&key, &value),
+            None => history.is_deletion(&key, named).then_some(named),
         };
+        let Some(dot) = dot else {
+            return broken(WRITTEN, format!("a write of {key:?} was acknowledged, but never recorded"));
+        };
+        if self.answered.get(&key).into_iter().flatten().any(|it| it.dot == dot && it.client != place) {
+            return broken(DOT, format!("two writes of {key:?} were acknowledged with {dot:?}"));
+        }
         if number != dot.count << 16 | u64::from(dot.node.0) {
             return broken(DOT, format!("{dot:?} of {key:?} was acknowledged with the number {number:#x}"));
         }
@@ -131,7 +141,7 @@ impl Guarantees {
                 format!("{dot:?} of {key:?} was acknowledged, but only {holders} disks hold it"),
             );
         }
-        let write = Answered { dot, asked_at: at, answered_at: self.now };
+        let write = Answered { client: place, dot, asked_at: at, answered_at: self.now };
         self.answered.entry(key).or_default().push(write);
         Ok(())
     }

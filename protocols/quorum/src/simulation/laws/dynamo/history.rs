@@ -1,18 +1,19 @@
-//! All writes, each with the values that its author (the client) had read: V1 (dots), V2 (lost updates), V3 (false siblings). Clients
+//! All writes, each with the values that its author (the client) had read: V1 (dots), V2 (lost updates), V3 (false siblings), V9 (reads). Clients
 //! never write the same value twice, so that a value identifies a write.
 
 use std::collections::HashMap;
 
 use bytes::Bytes;
 use qlab_causality::dotted::Context;
-use qlab_causality::{Dot, VectorClock};
+use qlab_causality::{Dot, HybridTime, VectorClock};
 use qlab_engine::laws::{Verdict, broken};
 use qlab_kernel::NodeId;
 
-use crate::dynamo::{Conflicts, State};
+use crate::dynamo::{Conflicts, Content, State};
 
 const DOTS: &str = "V1 a dot identifies one write";
 const LOST: &str = "V2 a value is dropped only if a later write replaces it";
+const WRITTEN: &str = "V9 a read returns only values of its key that its context covers";
 const SIBLINGS: &str = "V3 only concurrent writes become siblings";
 
 /// The writes of all keys.
@@ -41,6 +42,7 @@ struct Key {
 #[derive(Debug)]
 struct Write {
     value: Option<Bytes>,
+    written_at: HybridTime,
     /// Whether it was sent to another node. Until then, a crash may undo the write and free its dot.
     is_sent: bool,
 }
@@ -65,11 +67,16 @@ impl History {
         self.keys.get(key)?.dots.get(value).copied()
     }
 
+    /// Whether a replica has recorded a deletion with this dot.
+    pub(crate) fn is_deletion(&self, key: &Bytes, dot: Dot) -> bool {
+        self.keys.get(key).and_then(|known| known.writes.get(&dot)).is_some_and(|write| write.value.is_none())
+    }
+
     /// Records the dots in a state that a replica persists, unless they are known.
     pub(crate) fn record(&mut self, key: &Bytes, state: &State) {
         let known = self.keys.entry(key.clone()).or_default();
         for (dot, content) in state.dotted() {
-            known.assign(dot, content.value.as_ref());
+            known.assign(dot, content);
         }
     }
 
@@ -143,11 +150,19 @@ impl History {
         }
     }
 
-    /// V2 for the answer to a read: a value that the context covers is returned, or was replaced by a write that the context covers.
+    /// V9 and V2 for the answer to a read: a value that the context covers is returned, or was replaced by a write that the context covers.
     pub(crate) fn check_reading(&self, key: &Bytes, context: &VectorClock, values: &[Bytes]) -> Verdict {
-        let known = self.keys.get(key).filter(|_| self.conflicts == Conflicts::Siblings);
-        let Some(known) = known else { return Ok(()) };
         let is_covered = |dot: Dot| covers(context, dot);
+        if let Some(value) = values.iter().find(|value| !self.dot_of(key, value).is_some_and(is_covered)) {
+            return broken(
+                WRITTEN,
+                format!("a read of {key:?} returns {value:?} with the context {context:?}"),
+            );
+        }
+        let Some(known) = self.keys.get(key) else { return Ok(()) };
+        if self.conflicts == Conflicts::LastWriterWins {
+            return known.check_winner(key, context, values);
+        }
         for dot in known.order.iter().map(|(dot, _)| *dot).filter(|dot| is_covered(*dot)) {
             let Some(Write { value: Some(value), .. }) = known.writes.get(&dot) else { continue };
             // A replica that has forgotten a deleted key covers its own writes again, without their successors.
@@ -178,17 +193,39 @@ impl History {
 }
 
 impl Key {
-    fn assign(&mut self, dot: Dot, value: Option<&Bytes>) {
+    fn assign(&mut self, dot: Dot, content: &Content) {
+        let (value, written_at) = (content.value.as_ref(), content.written_at);
         if self.writes.get(&dot).is_some_and(|write| write.is_sent || write.value.as_ref() == value) {
             return;
         }
-        if self.writes.insert(dot, Write { value: value.cloned(), is_sent: false }).is_some() {
+        if self.writes.insert(dot, Write { value: value.cloned(), written_at, is_sent: false }).is_some() {
             self.order.retain(|(other, _)| *other != dot);
         }
         let seen = value.and_then(|value| self.seen.get(value)).cloned().unwrap_or_default();
         self.order.push((dot, seen));
         if let Some(value) = value {
             self.dots.insert(value.clone(), dot);
+        }
+    }
+
+    /// V2 and V3 for a read where the last writer wins. A replica that has forgotten a deleted key covers its writes again,
+    /// without their successors, so those do not count.
+    fn check_winner(&self, key: &Bytes, context: &VectorClock, values: &[Bytes]) -> Verdict {
+        if values.len() > 1 {
+            return broken(
+                SIBLINGS,
+                format!("a read of {key:?} has siblings, although the last writer wins"),
+            );
+        }
+        let covered = self.writes.iter().filter(|(dot, _)| covers(context, **dot));
+        match covered.max_by_key(|(dot, write)| (write.written_at, **dot)) {
+            Some((dot, last)) if last.value.as_ref() != values.first() && !covers(&self.forgotten, *dot) => {
+                broken(
+                    LOST,
+                    format!("a read of {key:?} returns {values:?}, but covers the later write {dot:?}"),
+                )
+            }
+            _ => Ok(()),
         }
     }
 
@@ -226,8 +263,6 @@ fn covers(context: &VectorClock, dot: Dot) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dynamo::Content;
-    use qlab_causality::HybridTime;
 
     const KEY: Bytes = Bytes::from_static(b"key");
 
@@ -246,5 +281,21 @@ mod tests {
         assert!(history.check_change(&KEY, &late, &early).is_err());
         assert!(history.check_change(&KEY, &late, &State::default()).is_err());
         assert!(history.check_change(&KEY, &early, &late).is_ok());
+    }
+
+    #[test]
+    fn a_read_returns_the_value_that_its_context_covers_and_no_other() {
+        for conflicts in [Conflicts::Siblings, Conflicts::LastWriterWins] {
+            let (mut history, state) = (History::new(conflicts), written(0, 20));
+            history.record(&KEY, &state);
+            let passes = |context: &VectorClock, values: &[&'static str]| {
+                let values: Vec<Bytes> = values.iter().map(|value| Bytes::from(*value)).collect();
+                history.check_reading(&KEY, context, &values).is_ok()
+            };
+            assert!(passes(state.context(), &["value"]));
+            assert!(!passes(state.context(), &[]));
+            assert!(!passes(state.context(), &["value", "invented"]));
+            assert!(!passes(&VectorClock::new(), &["value"]));
+        }
     }
 }
