@@ -170,7 +170,7 @@ impl Driver {
             return self.lock_answered(number, op, (status, token), now_ns);
         }
         let read = match (op.kind, status) {
-            (Kind::Get, kv::FOUND) if let Some(object) = &self.command_builder.object => {
+            (Kind::Get, kv::FOUND | kv::ABSENT) if let Some(object) = &self.command_builder.object => {
                 object.read(op.sent_ns, value);
                 ABSENT
             }

@@ -32,7 +32,7 @@ impl Workload for ReplicatedObject {
 
     fn check(&self, _: Setting) -> anyhow::Result<Box<dyn Check>> {
         let object = Arc::new(ObjectClients::new(&self.program, self.kind));
-        Ok(Box::new(Checked { object, settlement: Settlement::new(self.store) }))
+        Ok(Box::new(Checked { object, settlement: Settlement::new(self.store), drained_ns: 0 }))
     }
 
     fn probe(&self) -> Option<Probing> {
@@ -43,6 +43,8 @@ impl Workload for ReplicatedObject {
 struct Checked {
     object: Arc<ObjectClients>,
     settlement: Settlement,
+    /// When the load ended.
+    drained_ns: u64,
 }
 
 impl Check for Checked {
@@ -51,6 +53,7 @@ impl Check for Checked {
     }
 
     fn settle(&mut self, replicas: &mut dyn Replicas, drained_ns: u64) -> anyhow::Result<Settling> {
+        self.drained_ns = drained_ns;
         self.settlement.settle(replicas, drained_ns)
     }
 
@@ -59,6 +62,9 @@ impl Check for Checked {
         match &self.settlement.comparison {
             Comparison::Stuck(difference) => judgement.violate(difference),
             Comparison::Unknown(why) => judgement.mark_incomplete(why),
+            Comparison::Equal { .. } if outcome.verified && !self.object.was_read_since(self.drained_ns) => {
+                judgement.mark_incomplete("the last read has not returned the object");
+            }
             Comparison::Equal { .. }
                 if outcome.verified
                     && let Some(how) = self.object.difference() =>
@@ -102,13 +108,18 @@ mod tests {
 
     /// The verdict if two adds are acknowledged, and the last read returns what `answer` makes of their values.
     fn verdict(workload: &str, answer: fn([u64; 2]) -> Vec<u64>) -> Verdict {
+        verdict_of_load_until(0, workload, answer)
+    }
+
+    /// The same if the load ends at this time. The only read is sent at time zero.
+    fn verdict_of_load_until(drained_ns: u64, workload: &str, answer: fn([u64; 2]) -> Vec<u64>) -> Verdict {
         let point = &plan(&format!("system = 'gossip'\nworkload = '{workload}'")).unwrap().points[0];
         let mut check = point.workload().check(Setting { generators: 1, is_one_host: true }).unwrap();
         let object = check.object().unwrap();
         let values = [1, 2].map(|id| u64::from_be_bytes(object.value(id)));
         assert_eq!(object.value(1), values[0].to_be_bytes(), "a retry adds another value");
         [1, 2].into_iter().for_each(|id| object.written(id, 0, true));
-        check.settle(&mut EqualReplicas, 0).unwrap();
+        check.settle(&mut EqualReplicas, drained_ns).unwrap();
         let numbers = answer(values).into_iter().flat_map(u64::to_be_bytes);
         object.read(0, &Vec::from_iter([0, 1].into_iter().chain(numbers)));
         let mut outcome = Outcome::empty(Recorder::new(Window::NONE, 1));
@@ -121,6 +132,11 @@ mod tests {
         assert_eq!(verdict("g-set", Vec::from), Verdict::Converged);
         assert_eq!(verdict("g-set", |[first, _]| vec![first]), Verdict::Violated);
         assert_eq!(verdict("g-set", |[first, second]| vec![first, second, 9]), Verdict::Violated);
+    }
+
+    #[test]
+    fn a_read_from_before_the_end_of_the_load_proves_nothing() {
+        assert_eq!(verdict_of_load_until(u64::MAX / 2, "g-set", Vec::from), Verdict::Unknown);
     }
 
     #[test]

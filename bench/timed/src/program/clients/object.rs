@@ -41,6 +41,12 @@ impl ObjectClients {
         Self { clients: Clients::new(program), kind, key: kind.key(&key_bytes(0)), state: Mutex::default() }
     }
 
+    /// Whether a read that was sent since this time of the monotonic clock has returned the object.
+    pub fn was_read_since(&self, since_ns: u64) -> bool {
+        let since_ns = since_ns.saturating_sub(self.clients.start_ns);
+        self.state().last_read.as_ref().is_some_and(|(sent_ns, _)| *sent_ns >= since_ns)
+    }
+
     /// What is wrong with the last read, if all replicas were equal before it.
     pub fn difference(&self) -> Option<String> {
         let (sent_ns, body) = self.state().last_read.take()?;
