@@ -3,6 +3,8 @@
 //! Each sample is what [`Cluster::fill`] left: a snapshot, later entries, and open and evicted sessions with random numbers.
 //! For the systems that it had, release 5b2630d8 writes the same bytes as a9cce771.
 
+mod stores;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
