@@ -38,8 +38,8 @@
 //!    durably holds the same tombstone or nothing, and no home may get the tombstone between them. A home loses an older value only
 //!    to a tombstone, so none has held one between its answers, and none has passed one on. The second examination asks the
 //!    stand-ins before the homes. A hint is forgotten only when all homes have stored it, so one of the answers shows it.
-//!    So no stored copy of the deleted value outlives the removal. A hint that a stand-in holds only between its answers also
-//!    reaches the examining home, which then begins again. So no stand-in has passed a value on between its answers either.
+//!    So no stored copy of the deleted value outlives the removal. A stand-in must hold nothing at its second answer. So a hint
+//!    that it held between its answers has reached the examining home, which then begins again: it has passed no value on either.
 //! 7. Copies in transit do not outlive it either, unless a message or a replica is delayed for over half the grace period. A replica
 //!    sends a value only while it holds it, or to repair a read that began less than a quarter of the period ago. A write that is
 //!    sent again takes the present state. So a copy from before the first examination arrives before the second, which finds it.

@@ -1,6 +1,6 @@
 //! Removal of tombstones: step 6 of the safety argument. A home examines its tombstone twice, each time after a grace
-//! period. Every other replica must report that it holds the same tombstone or nothing, also the stand-ins, which may
-//! keep an older value as a hint. While a replica does not answer, the tombstone stays.
+//! period. Every other home must report that it holds the same tombstone or nothing. The stand-ins, which may keep an
+//! older value as a hint, must hold nothing in the end. While a replica does not answer, the tombstone stays.
 
 use std::collections::BTreeSet;
 
@@ -113,7 +113,8 @@ impl Dynamo {
             Asked::All => _ = examination.holders.insert(from),
             // Until it got the tombstone, it may have taken an older value and passed it on.
             Asked::Homes if !examination.holders.contains(from) => return self.examine_again(now, round),
-            Asked::StandIns | Asked::Homes => {}
+            Asked::StandIns => return self.examine_again(now, round),
+            Asked::Homes => {}
         }
         self.tombstone_confirmed(now, from, round, effects);
     }

@@ -192,7 +192,7 @@ impl Dynamo {
         }
     }
 
-    /// Before a write is sent again. If its value was replaced meanwhile, the present state takes its place: a
+    /// Before a write is sent again, it takes the present state: its value or a sibling may have been deleted, and a
     /// home may have removed the tombstone already. If this replica has done so too, the write ends.
     pub(super) fn refresh_store(&mut self, round: u64, effects: &mut Effects<Self>) {
         let Some(Operation { key, homes, client, task: Task::Store { state, delta, outcome, .. } }) =
@@ -203,8 +203,12 @@ impl Dynamo {
         let Version { writer: node, count } = version_of(outcome.number);
         let dot = Dot { node, count };
         match self.store.get(key).map(|entry| &entry.state).filter(|held| held.knows(dot)) {
-            Some(held) if held.dotted().any(|(other, _)| other == dot) => {}
-            Some(held) => (*state, *delta) = (held.clone(), None),
+            Some(held) => {
+                *state = held.clone();
+                if held.dotted().all(|(other, _)| other != dot) {
+                    *delta = None;
+                }
+            }
             None => {
                 // Outside the homes, a key is forgotten once all homes hold it.
                 let outcome = if homes.contains(node) { Outcome::of(Outcome::EXPIRED) } else { *outcome };
