@@ -136,7 +136,7 @@ impl Driver {
         let is_served = !self.may_be_censored
             && matches!(self.load, Load::Closed { .. })
             && self.links[link].answered_ns[kind as usize] > lately_ns
-            && now_ns.saturating_sub(since_ns) < self.patience_max_ns();
+            && now_ns.saturating_sub(self.first_sent_ns(link)) < self.patience_max_ns();
         mutant!("client: a closed loop leaves a slow replica", is_served = false);
         let is_overtaken = progress.sent_ns[kind as usize] > since_ns && !is_served;
         let is_moving = progress.is_moving(kind, since_ns, lately_ns);
@@ -203,6 +203,12 @@ impl Driver {
         let queue_ns = 2 * progress.queued_until_ns.saturating_sub(now_ns);
         let patience_ns = timeout_ns.saturating_mul(1 << doublings).saturating_add(queue_ns);
         patience_ns.min(self.patience_max_ns()).max(timeout_ns)
+    }
+
+    /// When the oldest command of a connection was first sent.
+    fn first_sent_ns(&self, link: usize) -> u64 {
+        let sessions = self.sessions_of(link).map(|number| &self.sessions[number]);
+        sessions.map(|it| it.writes.since_ns().min(it.reads.since_ns())).min().unwrap_or(u64::MAX)
     }
 
     /// The longest wait leaves time for another attempt before a command is given up.
