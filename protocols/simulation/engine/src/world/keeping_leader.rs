@@ -119,7 +119,10 @@ impl World<'_> {
             self.run_until(self.now + CHECK_INTERVAL)?;
             let is_one_behind = self.outcome.marks.count("installed a snapshot") > installed
                 || self.correct_processes().any(|(_, it)| it.is_some_and(|it| !it.takes_part()));
-            if self.starts() != starts || has_byzantine && is_one_behind {
+            // Byzantine replicas can join a vote from an earlier timer at any later time.
+            let has_voted_early = self.now <= began + timeout
+                && self.correct_processes().any(|(_, it)| it.is_some_and(|it| it.has_left_leader()));
+            if self.starts() != starts || has_byzantine && (is_one_behind || has_voted_early) {
                 return Ok(None);
             }
             // The count also shows a leader that was deposed and elected again between two checks.
