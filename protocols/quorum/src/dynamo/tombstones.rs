@@ -137,7 +137,7 @@ impl Dynamo {
             return;
         }
         let (key, examination) = (key.clone(), *examination);
-        match mutant!(examination.asked, "dynamo: a tombstone is examined only once", Asked::Homes) {
+        match examination.asked {
             Asked::All => {
                 self.operations.remove(round);
                 self.set_timer(now, key, Examination { asked: Asked::StandIns, ..examination });

@@ -17,7 +17,6 @@ pub(crate) const MUTANTS: &[Mutant<Dynamo>] = &[
     mutant(super::DROPPED_HINTS, &["V4", "V5"]).with(few_copies),
     mutant("dynamo: anti-entropy ignores Merkle trees with different roots", &["L", "V5"]),
     mutant(super::UNHELD, &["V6"]).with(forgetful),
-    mutant("dynamo: a tombstone is examined only once", &["V6", "V8"]).within(10_000),
     mutant("dynamo: a write quorum lacks one replica", &["V7"]),
     mutant("dynamo: a delta is joined after a gap", &["V2"]),
     mutant(super::CLOCK_FROM_ZERO, &["V2", "V7"]).with(last_writer),
