@@ -25,7 +25,7 @@ pub(super) fn holds(replicas: u32, before: &Census, after: &Census) -> bool {
 pub(super) fn check(replicas: u32, before: &Census, after: &Census) -> Result<(), Broken> {
     let wake_ups = before.wake_ups.max(before.sends) + after.sends.saturating_sub(before.sends);
     // Each message may gain an entry for each replica.
-    let entry_bytes = before.wake_ups * u64::from(replicas) * ENTRY_BYTES;
+    let entry_bytes = before.wake_ups.max(before.sends) * u64::from(replicas) * ENTRY_BYTES;
     let per_s = |sum: u64| sum as f64 / IDLE_PERIOD.as_secs_f64();
     let (what, [level, usual]) = if after.datagram_bytes > FACTOR_MAX * before.datagram_bytes + entry_bytes {
         ("sent", [after, before].map(|it| format!("{}/s", bytes(per_s(it.datagram_bytes)))))
