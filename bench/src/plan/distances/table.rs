@@ -1,9 +1,12 @@
 //! Tables of distances as they are published: a matrix with the sites in its heading and its first column, or a list of pairs.
 //!
-//! Commas, semicolons, tabs, bars or spaces separate the fields. Titles, and lines and columns without times, are left out.
+//! Commas, semicolons, tabs, bars or spaces separate the fields. Titles, and lines and columns without times, are left out. A file
+//! may have several matrices, of different sites.
 
+mod order;
 #[cfg(test)]
 mod tests;
+mod units;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,9 +18,6 @@ use super::{Distances, FORM};
 
 /// The lines that show the separator and contain the heading.
 const FIRST_LINES: usize = 30;
-/// Units in the heading of a list that are not milliseconds.
-const OTHER_UNITS: [&str; 10] =
-    ["s", "sec", "seconds", "us", "µs", "usec", "microseconds", "ns", "nanoseconds", "km"];
 
 /// The number of a line, and what is wrong with it.
 type Fault = (usize, String);
@@ -37,6 +37,7 @@ pub(super) fn parse(file: &str, text: &str) -> Result<Distances, String> {
     let indent = |line: &TableLine| line.fields.iter().take_while(|field| field.is_empty()).count();
     let margin = lines.iter().map(indent).min().unwrap_or_default();
     lines.iter_mut().for_each(|line| _ = line.fields.drain(..margin));
+    order::put_sites_first(&mut lines);
     // The place of the last line of each site.
     let rows = BTreeMap::from_iter(
         lines
@@ -47,18 +48,39 @@ pub(super) fn parse(file: &str, text: &str) -> Result<Distances, String> {
     );
     let measured = match heading(&lines, &rows) {
         _ if is_list(&lines, &rows) => list(&lines),
-        Some(at) => matrix(&lines[at], &lines[at + 1..]),
+        Some(at) => matrices(&lines, at, &rows),
         None => return Err(format!("{file}: no line names the sites that begin the lines below it; {FORM}")),
     };
+    let measured = check_titles(text, &lines).and(measured);
     Ok(measured.map_err(|(line, reason)| format!("{file}:{line}: {reason}"))?.finish(file))
+}
+
+/// Refuses bare numbers below a title that names another unit.
+fn check_titles(text: &str, lines: &[TableLine]) -> Result<(), Fault> {
+    let Some(first) = lines.iter().find(|line| has_bare_number(line)) else { return Ok(()) };
+    let mut titles = (1..first.number).zip(text.lines());
+    titles.try_for_each(|(number, title)| units::check_title(title.trim()).map_err(|reason| (number, reason)))
+}
+
+fn has_bare_number(line: &TableLine) -> bool {
+    line.fields.iter().skip(1).any(|field| is_time(field) && !field.contains(char::is_alphabetic))
 }
 
 /// The separator that gives the most times. Names have spaces, so these separate only if nothing else does.
 fn separator(text: &str) -> char {
-    let times = |separator| {
-        let lines = TableLine::split(text, separator).take(FIRST_LINES);
-        lines.map(|line| line.fields[1..].iter().filter(|field| is_time(field)).count()).sum::<usize>()
-    };
+    let times =
+        |separator| {
+            let lines = TableLine::split(text, separator).take(FIRST_LINES);
+            lines
+                .map(|line| {
+                    if line.fields.len() > 1 {
+                        line.fields.iter().filter(|it| is_time(it)).count()
+                    } else {
+                        0
+                    }
+                })
+                .sum::<usize>()
+        };
     let counted = TableLine::SEPARATORS.into_iter().rev().map(|separator| (separator, times(separator)));
     counted
         .filter(|(_, times)| *times > 0)
@@ -102,13 +124,8 @@ fn is_list(lines: &[TableLine], rows: &BTreeMap<String, usize>) -> bool {
 
 fn list(lines: &[TableLine]) -> Result<Measured<'_>, Fault> {
     let (above, pairs) = lines.split_at(lines.iter().position(is_pair).unwrap_or_default());
-    if let Some(heading) = above.last()
-        && site_name(heading.field(2)).split('-').any(|word| OTHER_UNITS.contains(&word))
-    {
-        return Err((
-            heading.number,
-            format!("{:?} is not in milliseconds: convert the column", heading.field(2)),
-        ));
+    if let Some(heading) = above.last() {
+        units::check_heading(heading.field(2)).map_err(|reason| (heading.number, reason))?;
     }
     let mut measured = Measured::default();
     for line in pairs.iter().filter(|line| !line.field(0).is_empty() && !line.field(1).is_empty()) {
@@ -122,12 +139,52 @@ fn list(lines: &[TableLine]) -> Result<Measured<'_>, Fault> {
     Ok(measured)
 }
 
-fn matrix<'a>(heading: &'a TableLine, below: &'a [TableLine]) -> Result<Measured<'a>, Fault> {
-    let names = BTreeSet::from_iter(heading.fields.iter().map(|name| site_name(name)));
-    let is_of_site =
-        |line: &&TableLine| is_row(line) && (has_time(line) || names.contains(&site_name(line.field(0))));
-    let rows = Vec::from_iter(below.iter().filter(is_of_site));
-    let columns = columns(heading, &rows)?;
+/// Reads every matrix with its own heading. One of these is at the place `known`.
+fn matrices<'a>(
+    lines: &'a [TableLine],
+    known: usize,
+    rows: &BTreeMap<String, usize>,
+) -> Result<Measured<'a>, Fault> {
+    let names_site = |line: &TableLine| line.fields[1..].iter().any(|it| rows.contains_key(&site_name(it)));
+    let first = lines[..known].iter().position(|line| !has_time(line) && names_site(line));
+    let first = first.filter(|first| lines[*first..known].iter().any(has_time)).unwrap_or(known);
+    let mut tables: Vec<(&TableLine, Vec<&TableLine>)> = vec![(&lines[first], Vec::new())];
+    for line in &lines[first + 1..] {
+        let (heading, below) = tables.last_mut().expect("there is a first table");
+        let is_named = heading.fields.iter().any(|name| site_name(name) == site_name(line.field(0)));
+        let has_texts = line.fields[1..].iter().filter(|field| !is_gap(field)).count() > 1;
+        let is_corner = line.field(0).is_empty() || !is_named || line.field(0) == heading.field(0);
+        if is_row(line) && (has_time(line) || is_named) {
+            below.push(line);
+        } else if !has_time(line) && !below.is_empty() && (names_site(line) || has_texts && is_corner) {
+            tables.push((line, Vec::new()));
+        } else if below.is_empty() && is_line_of_units(line) {
+            units::check_heading(line.field(1)).map_err(|reason| (line.number, reason))?;
+        }
+    }
+    let all_rows = tables.iter().flat_map(|(_, below)| below);
+    distinct(all_rows.map(|row| (row.number, row.field(0))), "rows")?;
+    let mut measured = Measured::default();
+    for (heading, below) in tables {
+        matrix(heading, &below, &mut measured)?;
+    }
+    Ok(measured)
+}
+
+fn is_line_of_units(line: &TableLine) -> bool {
+    line.field(0).is_empty() && line.field(1) == line.field(2)
+}
+
+fn matrix<'a>(
+    heading: &'a TableLine,
+    rows: &[&'a TableLine],
+    measured: &mut Measured<'a>,
+) -> Result<(), Fault> {
+    let columns = columns(heading, rows)?;
+    let has_corner = columns.values().all(|site| *site != heading.field(0));
+    if has_corner && rows.iter().any(|row| has_bare_number(row)) {
+        units::check_heading(heading.field(0)).map_err(|reason| (heading.number, reason))?;
+    }
     if columns.len() > 2
         && rows.len() > 1
         && rows.windows(2).all(|two| two[0].fields.len() == two[1].fields.len() + 1)
@@ -137,7 +194,6 @@ fn matrix<'a>(heading: &'a TableLine, below: &'a [TableLine]) -> Result<Measured
             "each line is shorter than the one before: put empty fields below the diagonal".into(),
         ));
     }
-    let mut measured = Measured::default();
     for row in rows {
         for (column, field) in row.fields.iter().enumerate().skip(1) {
             match columns.get(&column) {
@@ -153,12 +209,12 @@ fn matrix<'a>(heading: &'a TableLine, below: &'a [TableLine]) -> Result<Measured
             }
         }
     }
-    Ok(measured)
+    Ok(())
 }
 
 /// The sites of the heading, by their places in a row.
 fn columns<'a>(heading: &'a TableLine, rows: &[&TableLine]) -> Result<BTreeMap<usize, &'a str>, Fault> {
-    let with_rows = distinct(rows.iter().map(|row| (row.number, row.field(0))), "rows")?;
+    let with_rows = BTreeSet::from_iter(rows.iter().map(|row| site_name(row.field(0))));
     let has_row = |name: &str| with_rows.contains(&site_name(name));
     // The corner is empty, has a title, or is left out.
     let (corner, is_left_out) = (heading.field(0), has_row(heading.field(0)));
@@ -180,16 +236,13 @@ fn columns<'a>(heading: &'a TableLine, rows: &[&TableLine]) -> Result<BTreeMap<u
     Ok(columns)
 }
 
-/// The sites with these names, which come with the numbers of their lines.
-fn distinct<'a>(
-    names: impl Iterator<Item = (usize, &'a str)>,
-    what: &str,
-) -> Result<BTreeSet<String>, Fault> {
+/// Refuses two names of one site. They come with the numbers of their lines.
+fn distinct<'a>(names: impl Iterator<Item = (usize, &'a str)>, what: &str) -> Result<(), Fault> {
     let mut sites = BTreeSet::new();
     for (line, name) in names {
         if let Some(site) = sites.replace(site_name(name)) {
             return Err((line, format!("{site} has two {what}: remove one")));
         }
     }
-    Ok(sites)
+    Ok(())
 }

@@ -22,6 +22,12 @@ fn the_usual_forms_of_tables_give_the_same_matrix() {
         "from,to,rtt_ms\nNew York,Oslo,90,by day\nOslo,New York,91\n",
         "new.york new.york 0ms\nnew.york  oslo 90500 us\n",
         "new-york.oslo = 90.5",
+        "Oslo,From,New York\n90.5,New York,0\n0,Oslo,90.5\n",
+        "Provider,Oslo,New York,Site\none,90,0,New York\ntwo,0,91,Oslo\n",
+        "rtt,to,from\n90.5,Oslo,New York\n",
+        "note,from,rtt,to\nby day,New York,90,Oslo\nat night,Oslo,91,New York\n",
+        "US and Europe,New York,Oslo\nNew York,0,90.5\n",
+        "rtt_us,New York,Oslo\nNew York,,90500us\n",
     ] {
         assert_eq!(Distances::parse("m.csv", text), expected, "{text}");
     }
@@ -38,6 +44,17 @@ fn only_a_pair_that_is_used_needs_a_valid_time() {
         ("b", "d", "m.csv:3: b to d: the time must be 0 to 1000 ms"),
     ] {
         assert!(ms(text, site, other).unwrap_err().starts_with(start), "{start}");
+    }
+}
+
+#[test]
+fn each_matrix_of_a_file_has_its_own_heading() {
+    let (regions, zones) =
+        ("ms,Oslo,Lima\nOslo,,211\nLima,211,\n", "ms,Z1,Z2,Z3\nZ1,,2,3\nZ2,2,,4\nZ3,3,4,\n");
+    for text in [[regions, zones].join("\n"), [zones, regions].concat(), [regions, ",Z2,Z3\nZ1,2,3"].concat()]
+    {
+        assert_eq!([ms(&text, "oslo", "lima"), ms(&text, "z1", "z3")], [Ok(211), Ok(3)], "{text}");
+        assert!(ms(&text, "z1", "lima").unwrap_err().contains("is missing"), "{text}");
     }
 }
 
@@ -71,6 +88,13 @@ fn errors_name_the_file_and_the_line() {
         ("1,2,30\n1,3,40\n2,3,50", "m.csv:1: names of sites cannot be told from times"),
         ("from,to,min,max\na,b,1,2", "m.csv:2: the pair has several numbers"),
         ("from,to,RTT (s)\na,b,0.1", "m.csv:1: \"RTT (s)\" is not in milliseconds"),
+        ("from,to,latencyUs\na,b,800", "m.csv:1: \"latencyUs\" is not in milliseconds"),
+        ("from,to,one_way_ms\na,b,8", "m.csv:1: \"one_way_ms\" has times for one way"),
+        ("RTT_US,a,b\na,0,800", "m.csv:1: \"RTT_US\" is not in milliseconds"),
+        ("One-way delay,a,b\na,0,8", "m.csv:1: \"One-way delay\" has times for one way"),
+        (",a,b\n,us,us\na,0,800", "m.csv:2: \"us\" is not in milliseconds"),
+        ("# Pings in µs\n,a,b\na,0,800", "m.csv:1: \"# Pings in µs\" is not in milliseconds"),
+        ("rtt,a,b\na,0,8\njitter,a,b\na,0,1", "m.csv:4: a has two rows"),
     ] {
         let error = ms(text, "a", "b").expect_err(text);
         assert!(error.starts_with(start), "{text}: {error}");
