@@ -6,8 +6,10 @@
 # Build the program first, in a folder that the first node can read: cargo build --release
 #SBATCH --job-name=quorumlab
 #SBATCH --exclusive
+# All memory of each node, which --exclusive does not grant.
+#SBATCH --mem=0
 #SBATCH --ntasks-per-node=1
-#SBATCH --time=01:00:00
+#SBATCH --time=02:00:00
 set -euo pipefail
 
 plan=${1:?"usage: sbatch --nodes=N scripts/slurm.sbatch PLAN"}

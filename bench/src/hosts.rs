@@ -11,6 +11,7 @@ pub mod clock;
 mod file;
 mod launcher;
 mod link;
+mod ranges;
 pub mod reach;
 pub(crate) mod survey;
 
@@ -33,7 +34,8 @@ use crate::common::ports::Ports;
 use crate::plan::{CONTROLLER, Plan, Point};
 
 /// Starts a command on another machine unless the user names another launcher. It never asks for a password.
-pub const LAUNCHER: &str = "ssh -o BatchMode=yes -o ConnectTimeout=8 {host}";
+/// Without the keep-alive, a shared connection that has died would take every later login.
+pub const LAUNCHER: &str = "ssh -o BatchMode=yes -o ConnectTimeout=8 -o ServerAliveInterval=5 {host}";
 /// Longest wait for a host machine, unless the user names another one.
 const PATIENCE: Duration = Duration::from_secs(300);
 /// What a launcher has in place of the name of a host machine.
@@ -80,11 +82,18 @@ impl Host {
     fn named(name: &str) -> anyhow::Result<Self> {
         let name = name.trim();
         let is_allowed = |c: char| c.is_alphanumeric() || (c.is_ascii_graphic() && !"\"';=".contains(c));
+        let is_pattern = name.contains(['{', '}']) || name.contains(['[', ']']) && !ranges::is_ipv6(name);
         ensure!(
-            !name.is_empty() && !name.starts_with('-') && name.chars().all(is_allowed),
+            !name.is_empty() && !name.starts_with('-') && name.chars().all(is_allowed) && !is_pattern,
             "{name:?} is no name of a host machine"
         );
         Ok(Self { name: name.to_owned(), ..Self::default() })
+    }
+
+    /// Those of a list with commas and ranges.
+    fn listed(list: &str) -> anyhow::Result<Vec<Self>> {
+        let names = ranges::entries(list).map(ranges::names).collect::<anyhow::Result<Vec<_>>>()?;
+        names.iter().flatten().map(|name| Self::named(name)).collect()
     }
 
     /// The address at which the others reach it, if the user has named one.
@@ -110,11 +119,8 @@ impl Hosts {
     pub fn parse(hosts: &str, launcher: Option<&str>, ports: Option<Ports>) -> anyhow::Result<Self> {
         // Names may contain a slash, as in pod/a.
         let is_file = hosts.starts_with(['/', '.', '~']) || is_file(hosts);
-        let mut hosts = if is_file {
-            file::read(hosts)?
-        } else {
-            Self::named(hosts.split(',').map(Host::named).collect::<anyhow::Result<_>>().context("--hosts")?)
-        };
+        let mut hosts =
+            if is_file { file::read(hosts)? } else { Self::named(Host::listed(hosts).context("--hosts")?) };
         hosts.launcher = launcher.map_or(hosts.launcher, str::to_owned);
         hosts.ports = ports.or(hosts.ports);
         hosts.check()?;
@@ -159,13 +165,18 @@ impl Hosts {
         Ok(())
     }
 
+    /// The site of each host machine; `None` if they name none.
+    pub(crate) fn sites(&self) -> Option<Vec<&str>> {
+        self.host.iter().map(|host| host.site.as_deref()).collect()
+    }
+
     /// Checks that the plan can run on these host machines, and places its load generators.
     pub fn place(&self, plan: &mut Plan) -> anyhow::Result<()> {
-        ensure!(
-            plan.points.iter().any(Point::can_use_hosts),
-            "the plan {} runs on one host machine only: leave --hosts out, or choose another plan",
-            plan.name
-        );
+        if let Some(point) = plan.points.first().filter(|_| !plan.points.iter().any(Point::can_use_hosts)) {
+            let what =
+                if point.subject.is_simulated() { "a simulation".into() } else { point.system.to_string() };
+            bail!("{what} runs on one host machine only: leave --hosts out, or measure something else");
+        }
         for point in plan.points.iter().filter(|point| point.can_use_hosts()) {
             let (cell, system, count) = (&point.cell, point.system, self.host.len());
             ensure!(
@@ -277,6 +288,8 @@ mod tests {
     #[test]
     fn wrong_hosts_are_refused_with_their_name() {
         assert!(refusal("a,b,a", None).contains("host machine a is named twice"));
+        assert!(refusal("n{1..3}", None).contains("is no name"));
+        assert!(refusal("n[1-2],n2", None).contains("host machine n2 is named twice"));
         assert!(refusal("a,,b", None).contains("\"\" is no name"));
         assert!(refusal("a,-oProxyCommand=x", None).contains("is no name"));
         assert!(refusal("a,b", Some("ssh")).contains("does not contain {host}"));

@@ -34,8 +34,14 @@
         trap remove EXIT
         # Without this, a signal would skip the trap above, or cut it short.
         trap 'remove; exit 1' HUP INT PIPE TERM
-        echo qlab:send
-        head -c "$bytes" >"$new"
+        if command -v gzip >/dev/null; then
+            echo qlab:send-gzip
+            read -r packed
+            head -c "$packed" | gzip -dc >"$new"
+        else
+            echo qlab:send
+            head -c "$bytes" >"$new"
+        fi
         # Fewer bytes arrive if the laboratory ends.
         [ "$(wc -c <"$new")" -eq "$bytes" ]
         chmod 700 "$new"

@@ -2,11 +2,12 @@
 
 use anyhow::{Context, anyhow, ensure};
 
-use super::{Host, Hosts};
+use super::{Host, Hosts, ranges};
 use crate::common::files::{read_file, toml_fault};
 
 /// What a spreadsheet may have above the names.
-const HEADINGS: [&str; 5] = ["host", "hosts", "hostname", "hostnames", "name"];
+const HEADINGS: [&str; 10] =
+    ["host", "hosts", "hostname", "hostnames", "name", "ip", "ips", "address", "addresses", "nodelist"];
 
 /// Reads a file in either form. Errors name the line.
 pub(super) fn read(path: &str) -> anyhow::Result<Hosts> {
@@ -23,11 +24,15 @@ pub(super) fn read(path: &str) -> anyhow::Result<Hosts> {
         let place =
             || format!("{path}:{number}: write one name in each line, or tables [[host]] in a .toml file");
         let is_heading = qlab_input::name(line, HEADINGS, |name| *name).is_some() && *number == lines[0].1;
-        let is_section = line.starts_with('[') && !line.contains(':');
+        let is_section = line.starts_with('[') && !ranges::is_ipv6(line);
         ensure!(!is_heading && !is_section, "{}: {line:?} is a heading; put # before it", place());
         // Several lines with commas are a table, whose other columns are no host machines.
-        ensure!(lines.len() == 1 || !line.contains(','), "{}: {line:?} has several columns", place());
-        line.split(',').map(Host::named).collect::<anyhow::Result<Vec<_>>>().with_context(place)
+        ensure!(
+            lines.len() == 1 || ranges::entries(line).count() == 1,
+            "{}: {line:?} has several columns",
+            place()
+        );
+        Host::listed(line).with_context(place)
     };
     Ok(Hosts::named(lines.iter().map(hosts).collect::<anyhow::Result<Vec<_>>>()?.concat()))
 }
@@ -52,10 +57,17 @@ mod tests {
     }
 
     #[test]
+    fn a_line_may_have_a_range() {
+        assert_eq!(names("alpha\nn[1,3]\n").unwrap(), ["alpha", "n1", "n3"]);
+    }
+
+    #[test]
     fn lines_with_more_than_a_name_are_refused_with_their_number() {
         for text in [
             "\nHost name\nalpha\n",
             "alpha\n[servers]\n",
+            "alpha\n[servers:children]\n",
+            "\nIP\n10.0.0.1\n",
             "alpha\nbeta slots=4\n",
             "alpha\nbeta,10.0.0.2\n",
             "alpha\nbeta\u{200b}\n",

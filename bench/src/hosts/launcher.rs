@@ -5,10 +5,12 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail, ensure};
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::{Host, PLACEHOLDER, lock};
@@ -81,6 +83,8 @@ pub(super) struct Launcher {
     /// This program, and the name of its copies.
     program: Vec<u8>,
     copy: String,
+    /// See [`Self::packed`].
+    packed: OnceLock<Vec<u8>>,
     ports: Option<Ports>,
     /// Longest wait for a host machine, at the start and after a break.
     pub(super) patience: Duration,
@@ -120,7 +124,18 @@ struct Starting<'a> {
 impl Launcher {
     pub(super) fn new(words: Vec<String>, ports: Option<Ports>, patience: Duration) -> anyhow::Result<Self> {
         let program = std::fs::read("/proc/self/exe").context("cannot read this program")?;
-        Ok(Self { words, copy: copies::name(blake3::hash(&program)), program, ports, patience })
+        let copy = copies::name(blake3::hash(&program));
+        Ok(Self { words, copy, program, packed: OnceLock::new(), ports, patience })
+    }
+
+    /// The program for a host machine with gzip: a line with the number of bytes that follow, and those.
+    fn packed(&self) -> &[u8] {
+        self.packed.get_or_init(|| {
+            let mut encoder = GzEncoder::new(Vec::new(), Compression::new(3));
+            let packed = encoder.write_all(&self.program).and_then(|()| encoder.finish());
+            let packed = packed.expect("writing to memory does not fail");
+            [format!("{}\n", packed.len()).into_bytes(), packed].concat()
+        })
     }
 
     /// Starts the agent, after copying this program to the host machine if necessary. A scheduler may take `patience` to start the shell.
@@ -245,8 +260,10 @@ impl<'a> Starting<'a> {
                  --wait-for-hosts"
             )
         })?;
-        if answer == "send" {
-            self.copy(&launcher.program, orders)?;
+        match &answer[..] {
+            "send" => self.copy(&launcher.program, orders)?,
+            "send-gzip" => self.copy(launcher.packed(), orders)?,
+            _ => {}
         }
         let since = Mutex::new(Stopwatch::start());
         while let Some(line) = self.line(&since, ANSWER_TIME_MAX)? {
