@@ -2,9 +2,10 @@
 //! terminal shows the last minute below the bar, and anything else gets a line for each second.
 //!
 //! The load generators only copy a histogram each second, which they keep in any case. Everything else happens here, on the thread
-//! that watches the cluster.
+//! that watches the cluster, except for the writing.
 
 mod picture;
+mod screen;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -15,11 +16,15 @@ use qlab_loadgen::recorder::Progress;
 use qlab_report::numbers::{count, nanoseconds};
 
 use self::picture::{SECONDS_SHOWN, picture};
+use self::screen::{Screen, Update};
 use crate::common::console;
 
 /// The view of one measurement.
 pub struct Live<'a> {
-    progress: &'a ProgressBar,
+    /// `None` if nothing is shown.
+    screen: Option<Screen>,
+    /// Whether there is no progress bar. Asking that would wait for the terminal.
+    is_hidden: bool,
     /// Names the measurement.
     step: &'a str,
     /// Whether more than the figures of the last second is shown.
@@ -51,9 +56,11 @@ struct Second {
 
 impl<'a> Live<'a> {
     /// The view of a measurement with this many load generators, before it begins.
-    pub fn new(progress: &'a ProgressBar, step: &'a str, is_detailed: bool, generators: u32) -> Self {
-        let live =
-            Self { progress, step, is_detailed, reports: Reports::of(generators), seconds: VecDeque::new() };
+    pub fn new(progress: &ProgressBar, step: &'a str, is_detailed: bool, generators: u32) -> Self {
+        let is_hidden = progress.is_hidden();
+        let screen = (is_detailed || !is_hidden).then(|| Screen::of(progress.clone()));
+        let (reports, seconds) = (Reports::of(generators), VecDeque::new());
+        let live = Self { screen, is_hidden, step, is_detailed, reports, seconds };
         live.draw();
         live
     }
@@ -71,9 +78,9 @@ impl<'a> Live<'a> {
             if self.is_detailed { state(end_ns - progress.length_ns..end_ns)? } else { State::default() };
         let second = Second::new(end_ns, &progress, state);
         if !self.is_detailed {
-            self.progress.set_message(format!("{} in round {}", second.brief(), self.step));
-        } else if self.progress.is_hidden() {
-            console::note(format!("{}: {}", self.step, second.line()));
+            self.show(Update::Message(format!("{} in round {}", second.brief(), self.step)));
+        } else if self.is_hidden {
+            self.show(Update::Line(format!("{}: {}", self.step, second.line())));
         }
         self.seconds.push_back(second);
         if self.seconds.len() > SECONDS_SHOWN {
@@ -85,9 +92,15 @@ impl<'a> Live<'a> {
 
     /// Shows the picture, if the template of the progress bar has a place for it.
     fn draw(&self) {
-        if self.is_detailed && !self.progress.is_hidden() {
+        if self.is_detailed && !self.is_hidden {
             let columns = console::columns(&io::stderr()).unwrap_or(u16::MAX);
-            self.progress.set_prefix(picture(&self.seconds, columns.into()));
+            self.show(Update::Picture(picture(&self.seconds, columns.into())));
+        }
+    }
+
+    fn show(&self, update: Update) {
+        if let Some(screen) = &self.screen {
+            screen.show(update);
         }
     }
 }
