@@ -24,7 +24,7 @@ use crate::agent::{self, ProcessName, Signal};
 use crate::cluster::disturbance::Disturbance;
 use crate::cluster::used::{GroupUse, Used};
 use crate::cluster::{Cluster, Instruction, until};
-use crate::common::clock::Stopwatch;
+use crate::common::clock::{Stopwatch, wait};
 use crate::common::interrupt::Interrupt;
 use crate::common::machine;
 use crate::hosts::clock::Clocks;
@@ -159,17 +159,22 @@ impl Cluster for Fleet {
     }
 
     fn stand_still(&mut self) -> anyhow::Result<()> {
+        let since = Stopwatch::start();
         self.order_all(&ClockOrder::Stop)?;
         // Replicas answer in order.
         self.statuses()?;
-        self.still_since = Some(Stopwatch::start());
+        self.still_since = Some((since, since.elapsed()));
         Ok(())
     }
 
     fn resume(&mut self) -> anyhow::Result<()> {
-        let Some(since) = self.still_since.take() else { return Ok(()) };
-        self.order_all(&ClockOrder::Resume { skip_ns: nanoseconds(since.elapsed()) })?;
-        self.statuses().map(drop)
+        let Some((since, stopping)) = self.still_since.take() else { return Ok(()) };
+        let skipped = since.elapsed();
+        self.order_all(&ClockOrder::Resume { skip_ns: nanoseconds(skipped) })?;
+        self.statuses()?;
+        // The last replica to stop is the last to go on.
+        wait((skipped + stopping).saturating_sub(since.elapsed()));
+        Ok(())
     }
 
     fn interference(&mut self) -> anyhow::Result<Interference> {

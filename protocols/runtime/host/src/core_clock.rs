@@ -3,9 +3,9 @@
 //! No timer expires meanwhile. So the cluster sends no heartbeats during the turns of others, and the work of its timers falls into its own.
 //! Connections and the journal keep the host's time, and messages are still handled.
 //!
-//! A core may rely on two properties of its clock, and both remain. The time never goes back, because no more is skipped than it has stood
-//! still. Clocks do not drift apart, because all replicas skip the same time. They differ only until all have resumed, and the laboratory
-//! has no request outstanding from before the first one stops until then.
+//! A core may rely on two properties of its clock, and both remain. Clocks do not drift apart, because all replicas skip the same time.
+//! The time never goes back, because a clock that has stood still for less than that waits for the rest. Clocks differ only until all
+//! have resumed, and the laboratory has no request outstanding from before the first one stops until then.
 
 use qlab_kernel::Time;
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,7 @@ pub enum ClockOrder {
     Stop,
     /// Lets it go on.
     Resume {
-        /// The time for which all replicas have stood still.
+        /// The time between the sending of the two orders.
         skip_ns: u64,
     },
 }
@@ -29,30 +29,41 @@ pub enum ClockOrder {
 #[derive(Debug)]
 pub(crate) struct CoreClock {
     oscillator: Oscillator,
-    /// The host's time at which it has stopped; `None` while the clock runs.
-    stopped: Option<Time>,
+    is_stopped: bool,
     skipped_ns: u64,
+    /// The time without the pauses at its last stop.
+    reached_ns: u64,
 }
 
 impl CoreClock {
     pub(crate) const fn new(oscillator: Oscillator) -> Self {
-        Self { oscillator, stopped: None, skipped_ns: 0 }
+        Self { oscillator, is_stopped: false, skipped_ns: 0, reached_ns: 0 }
     }
 
     pub(crate) fn carry_out(&mut self, order: ClockOrder, host: Time) {
-        let stopped = self.stopped.take().unwrap_or(host);
-        match order {
-            ClockOrder::Stop => self.stopped = Some(stopped),
-            ClockOrder::Resume { skip_ns } => self.skipped_ns += skip_ns.min(host.0 - stopped.0),
+        self.reached_ns = self.without_pauses_ns(host);
+        if let ClockOrder::Resume { skip_ns } = order
+            && self.is_stopped
+        {
+            self.skipped_ns += skip_ns;
         }
+        self.is_stopped = order == ClockOrder::Stop;
     }
 
     pub(crate) const fn stands_still(&self) -> bool {
-        self.stopped.is_some()
+        self.is_stopped
     }
 
     pub(crate) fn read(&self, host: Time) -> Time {
-        self.oscillator.read(Time(self.stopped.unwrap_or(host).0 - self.skipped_ns))
+        self.oscillator.read(Time(self.without_pauses_ns(host)))
+    }
+
+    fn without_pauses_ns(&self, host: Time) -> u64 {
+        if self.is_stopped {
+            self.reached_ns
+        } else {
+            self.reached_ns.max(host.0.saturating_sub(self.skipped_ns))
+        }
     }
 }
 
@@ -77,5 +88,10 @@ mod tests {
     #[test]
     fn the_time_never_goes_back() {
         assert_eq!(after_pause(100, 1000, 950), 100);
+    }
+
+    #[test]
+    fn a_clock_that_has_stood_still_for_less_than_the_others_waits_for_them() {
+        assert_eq!([after_pause(100, 800, 700), after_pause(250, 800, 700)], [300, 300]);
     }
 }
