@@ -71,6 +71,7 @@ use rand_pcg::Pcg64;
 pub use clocks::ClockSetup;
 pub use distances::Distances;
 pub(crate) use draft::invalid;
+pub(crate) use draft::systems::without;
 pub use draft::{Draft, PLAN_KEYS, PlanError, flag};
 pub(crate) use duration::{HEAVY_BYTES, REST};
 pub(crate) use failover::Failover;

@@ -499,7 +499,21 @@ impl RunArgs {
                 draft.grow_window_for(faults);
             }
         }
+        if draft.lacks_sites()
+            && let Some(hosts) = self
+                .measurement
+                .hosts()
+                .map_err(|error| invalid("--hosts".to_owned(), &format!("{error:#}")))?
+            && let Some(sites) = hosts.sites()
+        {
+            draft.take_sites(&sites)?;
+        }
         let mut plan = draft.finish()?;
+        if self.measurement.hosts.is_none() && plan.points.iter().any(|point| point.sites.are_real()) {
+            let reason =
+                "the sites of this plan are those of host machines: pass the hosts file that names them";
+            return Err(invalid("--hosts".to_owned(), reason));
+        }
         self.running.apply(&mut plan).map_err(|reason| invalid("--endpoints".to_owned(), &reason))?;
         let limited = self.measurement.max_rate.map_or(Ok(()), |max_per_s| plan.limit_rates(max_per_s));
         limited.map_err(|reason| invalid("--max-rate".to_owned(), &reason))?;

@@ -6,6 +6,7 @@ mod accuracy;
 mod cases;
 pub(crate) mod validation;
 
+use std::collections::BTreeSet;
 use std::os::unix::process::CommandExt;
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ use crate::cli::RunArgs;
 use crate::common::child;
 use crate::common::huge_pages::TUNABLES;
 use crate::model::Blueprint;
-use crate::plan::{Plan, Point};
+use crate::plan::{Plan, Point, without};
 
 /// The longest round trip that the default timeouts of protocols suit.
 const NEAR_MAX: Duration = Duration::from_millis(40);
@@ -41,7 +42,7 @@ Examples:
   qlab predict --system raft,pbft --tolerate 1,2 --load closed:1024
   qlab predict --system raft --cluster cloud --load capacity:p99=10ms
   qlab predict --system raft --cluster cloud --load closed:256 --what-if
-  qlab predict faults --cluster mine.toml
+  qlab predict headline-faults --cluster mine.toml
   qlab predict --validate --system raft --hosts a,b,c,d";
 
 /// Flags of `predict`.
@@ -97,6 +98,7 @@ impl PredictArgs {
         if blueprint.longest_round_trip() > NEAR_MAX {
             plan.notes.push("timeouts do not follow the round trips of a cluster file: set them with --option, or use sites".to_owned());
         }
+        check_systems(&plan)?;
         plan.points
             .iter()
             .try_for_each(|point| check(point).and_then(|()| blueprint.place(point).map(drop)))?;
@@ -127,12 +129,21 @@ fn shorten(run: &mut RunArgs, [rounds, warmup, measure]: [&str; 3]) {
     }
 }
 
-fn check(Point { system, subject, cell, .. }: &Point) -> Result<(), String> {
-    if system.entry().is_none() {
-        return Err(format!(
-            "{system} cannot be predicted, because it is a program of its own: measure it with qlab run, or choose other systems with --system"
-        ));
-    }
+/// Refuses products and programs, and says how to leave them out.
+fn check_systems(plan: &Plan) -> Result<(), String> {
+    let systems = |is_own: bool| {
+        let points = plan.points.iter().filter(|point| point.system.entry().is_some() == is_own);
+        Vec::from_iter(BTreeSet::from_iter(points.map(|point| point.system.to_string())))
+    };
+    let (fit, unfit) = (systems(true), systems(false));
+    let Some(system) = unfit.first() else { return Ok(()) };
+    let advice = if fit.is_empty() { String::new() } else { format!("\n{}", without(&unfit, &fit)) };
+    Err(format!(
+        "{system} cannot be predicted, because it is a program of its own: measure it with qlab run{advice}"
+    ))
+}
+
+fn check(Point { subject, cell, .. }: &Point) -> Result<(), String> {
     if subject.is_simulated() {
         return Err(format!("cell {cell:?} is a simulation that uses no cluster: start it with qlab run"));
     }

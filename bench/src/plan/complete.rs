@@ -68,7 +68,7 @@ impl Point {
             self.generators = 1;
         }
         let sites = self.client_sites() as u32;
-        if sites > 1 && (self.system.is_routed() || self.system.has_contexts() || !self.has("generators")) {
+        if sites > 1 && !self.can_have_several_client_sites() {
             return Err(format!(
                 "{} can have its clients at one site only: list the sites with commas, for a row each",
                 self.system
@@ -78,6 +78,10 @@ impl Point {
             self.generators = sites;
         }
         self.check_division(sites)
+    }
+
+    pub(super) fn can_have_several_client_sites(&self) -> bool {
+        !self.system.is_routed() && !self.system.has_contexts() && self.has("generators")
     }
 
     /// The same for generators at so many sites.

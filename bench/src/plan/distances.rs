@@ -57,6 +57,9 @@ impl Distances {
     /// The matrix of a cell that names none.
     pub const DEFAULT: &str = EMBEDDED[0].0;
 
+    /// Stands for the times between the host machines of a run. Nothing is emulated.
+    pub(crate) const REAL: &str = "real";
+
     /// The name of a matrix inside the program, however it was typed.
     pub(super) fn name(text: &str) -> Option<&'static str> {
         qlab_input::name(text, EMBEDDED.map(|(name, ..)| name), |name| *name)
@@ -93,6 +96,13 @@ impl Distances {
                 ))
             }
         }
+    }
+
+    /// Stand-ins for the times between these sites, until the real ones are measured.
+    pub(super) fn unmeasured(sites: &[&str]) -> Self {
+        let time = |site, other| Duration::from_millis(u64::from(site != other));
+        let pairs = sites.iter().flat_map(|site| sites.iter().map(move |other| (*site, *other)));
+        Self::longest_of(pairs.map(|(site, other)| (site.to_owned(), other.to_owned(), time(site, other))))
     }
 
     /// The longest of the times that were measured between each two sites.

@@ -3,7 +3,9 @@
 mod added_faults;
 pub(super) mod earlier_plans;
 mod expansion;
+mod host_sites;
 mod reader;
+pub(super) mod systems;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -73,6 +75,8 @@ struct DraftCell {
     line: usize,
     /// By parameter; switches as `raft.reads`.
     parameters: BTreeMap<String, Setting>,
+    /// Its systems before a flag has replaced them; none until then.
+    planned_systems: Vec<String>,
 }
 
 /// One or several values and where they were written.
@@ -183,6 +187,9 @@ impl Draft {
             return;
         }
         for cell in &mut self.cells {
+            if key == "system" {
+                cell.planned_systems = cell.systems();
+            }
             if key == "load" && !given.values.iter().any(|load| load.to_string().contains('%')) {
                 cell.parameters.remove("percent_of");
             }
@@ -200,28 +207,6 @@ impl Draft {
     /// Whether a cell measures several systems.
     pub fn compares_systems(&self) -> bool {
         self.cells.iter().any(|cell| cell.systems().len() > 1)
-    }
-
-    /// Removes the switches of systems that are no longer measured, after a change of systems, and the cells that had no others. Of
-    /// cells with one name, which now have the same systems, the first one stays.
-    pub fn drop_foreign_switches(&mut self) -> Result<(), PlanError> {
-        let is_switch = |key: &String| key.contains('.');
-        self.cells.retain_mut(|cell| {
-            let systems = cell.systems();
-            let had_switches = cell.parameters.keys().any(is_switch);
-            cell.parameters.retain(|key, _| {
-                key.split_once('.').is_none_or(|(system, _)| systems.contains(&system.to_owned()))
-            });
-            !had_switches || cell.parameters.keys().any(is_switch)
-        });
-        let mut names = BTreeSet::new();
-        self.cells.retain(|cell| names.insert(cell.name.clone()));
-        if self.cells.is_empty() {
-            let reason =
-                format!("{} has no cell for this system: choose another plan, or no system", self.file);
-            return Err(invalid("--system".to_owned(), &reason));
-        }
-        Ok(())
     }
 
     /// Sets an option of a protocol, written `raft.batching=true,false`, in every cell that measures it.
@@ -251,7 +236,10 @@ impl Draft {
     /// Checks and expands the plan. An error has the notes so far, because one of them may explain it.
     pub fn finish(self) -> Result<Plan, PlanError> {
         let notes: String = self.notes.iter().map(|note| format!("\n{note}")).collect();
-        self.checked().map_err(|error| PlanError(error.0 + &notes))
+        self.clone().checked().map_err(|error| {
+            let advice = self.advice_on_systems().map(|advice| format!("\n{advice}")).unwrap_or_default();
+            PlanError(error.0 + &advice + &notes)
+        })
     }
 
     fn checked(mut self) -> Result<Plan, PlanError> {

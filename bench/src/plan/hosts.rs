@@ -7,6 +7,7 @@ use std::time::Duration;
 use qlab_report::internal::Network;
 use qlab_report::numbers::nanoseconds;
 
+use super::distances::site_name;
 use super::{ClientSite, Distances, Placement, Plan, Point, Subject, notes};
 
 /// The name of the host machine on which `qlab` was started.
@@ -24,9 +25,18 @@ impl Plan {
                 None => by_site.push(vec![place]),
             }
         }
-        let mut loads =
-            self.points.iter_mut().filter(|point| !by_site.is_empty() && point.has_load_for_hosts());
-        loads.try_for_each(|point| point.place_generators(&by_site).map_err(|reason| point.refusal(&reason)))
+        let replicas = sites.len().min(self.replicas_max() as usize);
+        let names = Vec::from_iter(sites.iter().map(|site| site_name(site.unwrap_or_default())));
+        for point in self.points.iter_mut().filter(|point| point.has_load_for_hosts()) {
+            let placed = match &mut point.placement {
+                Some(placement) if !placement.is_emulated() => placement
+                    .choose_hosts(&names[..replicas])
+                    .and_then(|()| hosts_of_clients(placement, &by_site, &names)),
+                _ => Ok(by_site.clone()),
+            };
+            placed.and_then(|by_site| point.place_generators(&by_site)).map_err(|it| point.refusal(&it))?;
+        }
+        Ok(())
     }
 
     /// Whether a load comes from this host machine, although the replicas run on others.
@@ -100,7 +110,7 @@ impl Point {
     /// Load generators take the sites in turn, and within a site its host machines.
     fn place_generators(&mut self, by_site: &[Vec<usize>]) -> Result<(), String> {
         // Its answers are judged as they arrive, so its load stays here.
-        if self.object_kind().is_some() {
+        if self.object_kind().is_some() || by_site.is_empty() {
             return Ok(());
         }
         // Generators that divide the keys would give each key clients at one site only.
@@ -126,12 +136,18 @@ impl Point {
         let all = [&replicas[..], &clients].concat();
         let longest = pairs(&all).map(|(from, to)| network.round_trip(from, to)).max().unwrap_or_default();
         let has_sites = network.hosts[0].site.is_some();
-        if let Some(emulated) = &mut self.placement {
+        let site =
+            |place: &usize| network.hosts[*place].site.clone().unwrap_or(network.hosts[*place].name.clone());
+        if let Some(emulated) = self.placement.as_mut().filter(|it| it.is_emulated()) {
             emulated.add_round_trip(if longest > NEAR_MAX { whole_ms(longest) } else { Duration::ZERO });
+        } else if let Some(real) = &mut self.placement {
+            // All host machines, because a fault may name a site that has nothing of this point.
+            let all = Vec::from_iter(0..network.hosts.len());
+            let name = |place| if place == hosts { CONTROLLER.to_owned() } else { site_name(&site(&place)) };
+            let times =
+                pairs(&all).map(|(from, to)| (name(from), name(to), whole_ms(network.round_trip(from, to))));
+            real.set_distances(Distances::longest_of(times));
         } else if has_sites || longest > NEAR_MAX {
-            let site = |place: &usize| {
-                network.hosts[*place].site.clone().unwrap_or(network.hosts[*place].name.clone())
-            };
             let is_one_place =
                 !has_sites && pairs(&clients).all(|(from, to)| network.round_trip(from, to) <= NEAR_MAX);
             let sites = clients
@@ -163,6 +179,27 @@ impl Point {
     }
 }
 
+/// The host machines for load generators at each site of these clients; none if the load comes from the controller.
+fn hosts_of_clients(
+    placement: &Placement,
+    by_site: &[Vec<usize>],
+    sites: &[String],
+) -> Result<Vec<Vec<usize>>, String> {
+    let mut chosen = Vec::new();
+    for ClientSite { name, .. } in &placement.clients {
+        match by_site.iter().find(|places| sites[places[0]] == *name) {
+            Some(places) => chosen.push(places.clone()),
+            None if name == CONTROLLER && placement.clients.len() == 1 => {}
+            None => {
+                return Err(format!(
+                    "no host machine for a load generator is at {name}: name one after those of the replicas"
+                ));
+            }
+        }
+    }
+    Ok(chosen)
+}
+
 fn pairs(places: &[usize]) -> impl Iterator<Item = (usize, usize)> {
     places.iter().flat_map(|from| places.iter().map(|to| (*from, *to)))
 }
@@ -177,11 +214,16 @@ mod tests {
     use qlab_report::internal::NetworkHost;
 
     use super::*;
+    use crate::plan::Draft;
     use crate::plan::tests::plan;
 
     /// A plan on host machines on a line, each with its site and its round trip from the first one in milliseconds.
     fn located(cell: &str, hosts: &[(Option<&str>, u64)]) -> Result<Plan, String> {
-        let mut plan = plan(cell).unwrap();
+        let mut draft = Draft::parse("a.toml", &format!("name = 'a'\n[[cell]]\nname = 'b'\n{cell}")).unwrap();
+        if let Some(sites) = hosts.iter().map(|(site, _)| *site).collect::<Option<Vec<_>>>() {
+            draft.take_sites(&sites).unwrap();
+        }
+        let mut plan = draft.finish().map_err(|error| error.to_string())?;
         plan.place_generators(&Vec::from_iter(hosts.iter().map(|(site, _)| *site)))?;
         let hosts = [hosts, if plan.loads_from_here() { &[(None, 40)] } else { &[] }].concat();
         let host = |(place, (site, ms)): (usize, &(Option<&str>, u64))| NetworkHost {
@@ -216,6 +258,33 @@ mod tests {
         let plan = located("", &unnamed([0; 3])).unwrap();
         assert!(plan.notes[0].contains("take 40.1 ms to 40.1 ms"), "{:?}", plan.notes);
         assert_eq!(plan.points[0].round_trip(), Duration::from_millis(40));
+    }
+
+    #[test]
+    fn the_sites_of_host_machines_place_leaders_and_clients_without_emulation() {
+        let hosts = [("A", 0), ("b", 70), ("c", 160), ("A", 0), ("b", 70)].map(|(site, ms)| (Some(site), ms));
+        let point = |cell| located(cell, &hosts).map(|mut plan| plan.points.remove(0));
+        let moved = point("leader_site = 'c'\nclient_site = 'b'").unwrap();
+        assert_eq!([0, 1, 2].map(|node| moved.host_place(node, 5)), [2, 1, 0]);
+        assert_eq!(moved.generator_places, [4]);
+        let placement = moved.placement.unwrap();
+        assert!(!placement.is_emulated());
+        assert_eq!(placement.from_clients(0), Duration::from_millis(90));
+
+        let losing = point("faults = 'lose-site:a@1s/1s'").unwrap();
+        assert_eq!(
+            (&losing.generator_places[..], losing.placement.unwrap().replicas_at("a")),
+            (&[3, 4][..], vec![0])
+        );
+        assert_eq!(point("client_site = 'all'").unwrap().generator_places, [3, 4]);
+        assert!(
+            point("client_site = 'c'").unwrap_err().contains("no host machine for a load generator is at c")
+        );
+        let from_here = located("leader_site = 'b'", &hosts[..3]).unwrap();
+        assert_eq!(
+            from_here.points[0].placement.as_ref().unwrap().from_clients(0),
+            Duration::from_millis(30)
+        );
     }
 
     #[test]

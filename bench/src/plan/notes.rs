@@ -8,12 +8,9 @@ use super::Point;
 pub(super) fn of(points: &[Point]) -> impl Iterator<Item = String> {
     let on_rotation = placed(points).filter_map(on_rotation);
     let on_sites = placed(points).filter_map(|point| point.sites.note_on_unused(point.processes()));
-    points
-        .iter()
-        .filter_map(Point::note_on_keys)
-        .chain(on_sites)
-        .chain(of_timeouts(points))
-        .chain(on_rotation)
+    // Real distances are not measured yet.
+    let on_timeouts = placed(points).filter(|point| !point.sites.are_real()).filter_map(on_timeouts);
+    points.iter().filter_map(Point::note_on_keys).chain(on_sites).chain(on_timeouts).chain(on_rotation)
 }
 
 /// Those on the timeouts.

@@ -81,7 +81,7 @@ impl Point {
                 "the settings of {system} determine what a write survives: set its durability to {own}, not {given}"
             ));
         }
-        if self.placement.is_some() && !system.capabilities().links {
+        if self.placement.is_some() && !self.sites.are_real() && !system.capabilities().links {
             return Err(format!(
                 "sites: the laboratory cannot delay the messages of {system}: choose one of its own systems"
             ));

@@ -69,18 +69,22 @@ impl Sites {
             let reason = "client_site, leader_site and distances can be set together with sites only";
             return if is_unset { Ok(None) } else { Err(reason.to_owned()) };
         };
-        let distances = Distances::read(self.distances())?;
         let clients = ClientSite::read(self.clients.as_ref().unwrap_or(first), &distinct(&self.replicas))?;
+        let (distances, network) = if self.are_real() {
+            let sites = self.replicas.iter().chain(clients.iter().map(|site| &site.name));
+            (Distances::unmeasured(&Vec::from_iter(sites.map(String::as_str))), Network::Real)
+        } else {
+            (Distances::read(self.distances())?, Network::Emulated { real: Duration::ZERO })
+        };
         let others = clients.iter().map(|site| &site.name).chain(&self.leader);
         self.replicas.iter().chain(others).try_for_each(|site| distances.check_site(site))?;
         let replicas = self.replicas.iter().cycle().take(replicas as usize).cloned().collect();
-        Ok(Some(Placement {
-            replicas,
-            clients,
-            own: 0,
-            distances,
-            network: Network::Emulated { real: Duration::ZERO },
-        }))
+        Ok(Some(Placement { replicas, clients, own: 0, distances, network, host_places: Vec::new() }))
+    }
+
+    /// Whether they are those of the host machines.
+    pub(crate) fn are_real(&self) -> bool {
+        self.distances() == Distances::REAL
     }
 
     /// Whether the plan names the site of the leader.
@@ -134,7 +138,8 @@ impl Sites {
 
     /// A note if there are more sites than replicas.
     pub(super) fn note_on_unused(&self, replicas: u32) -> Option<String> {
-        let unused = self.replicas.get(replicas as usize..).filter(|unused| !unused.is_empty())?;
+        let unused =
+            self.replicas.get(replicas as usize..).filter(|unused| !unused.is_empty() && !self.are_real())?;
         Some(format!(
             "sites: there are {} sites and replicas is {replicas}, so the replicas leave out {}: set more replicas, or name fewer sites",
             self.replicas.len(),
@@ -158,7 +163,7 @@ impl Sites {
 }
 
 /// Each site once, in their order.
-fn distinct(sites: &[String]) -> Vec<&str> {
+pub(super) fn distinct(sites: &[String]) -> Vec<&str> {
     sites
         .iter()
         .enumerate()
@@ -178,6 +183,8 @@ pub struct Placement {
     own: usize,
     distances: Distances,
     network: Network,
+    /// The place of each replica's host machine; none if that is its number.
+    host_places: Vec<usize>,
 }
 
 /// What causes the distances of a placement.
@@ -195,7 +202,28 @@ enum Network {
 impl Placement {
     /// That of host machines which are so far apart.
     pub(super) const fn real(replicas: Vec<String>, clients: Vec<ClientSite>, distances: Distances) -> Self {
-        Self { replicas, clients, own: 0, distances, network: Network::Real }
+        Self { replicas, clients, own: 0, distances, network: Network::Real, host_places: Vec::new() }
+    }
+
+    /// Gives each replica a host machine at its site. `sites` has that of each host machine for replicas.
+    pub(super) fn choose_hosts(&mut self, sites: &[String]) -> Result<(), String> {
+        for site in &self.replicas {
+            let free = (0..sites.len()).find(|at| sites[*at] == *site && !self.host_places.contains(at));
+            self.host_places.push(free.ok_or_else(|| {
+                format!("the first {} host machines have too few at {site}: change their order", sites.len())
+            })?);
+        }
+        Ok(())
+    }
+
+    /// The place of a replica's host machine.
+    pub(super) fn host_place(&self, replica: usize) -> usize {
+        self.host_places.get(replica).copied().unwrap_or(replica)
+    }
+
+    /// Takes the times that were measured between real sites.
+    pub(super) fn set_distances(&mut self, distances: Distances) {
+        self.distances = distances;
     }
 
     /// Says that emulated sites are on host machines with this round trip.

@@ -82,7 +82,7 @@ impl Point {
     /// reference clocks are on the first one, where they show the same time, and the clocks that follow them take turns on the others.
     pub fn host_place(&self, node: usize, hosts: usize) -> usize {
         match &self.subject {
-            _ if self.is_service() => node,
+            _ if self.is_service() => self.placement.as_ref().map_or(node, |it| it.host_place(node)),
             Subject::Clocks(setup) if hosts > 1 => {
                 let follower = node.checked_sub(setup.references as usize);
                 follower.map_or(0, |follower| 1 + follower % (hosts - 1))

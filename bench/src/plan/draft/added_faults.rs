@@ -35,7 +35,7 @@ impl Draft {
             let mut cell = cell.clone();
             for system in cell.systems() {
                 if let Some(reason) = refusal(&points, &system, &faults) {
-                    cell.remove_system(&system);
+                    cell.remove_system(&system, "faults");
                     left_out.push((system, cell.name.clone(), reason));
                 }
             }
@@ -70,12 +70,6 @@ impl DraftCell {
         // Only random faults depend on the seed and the window.
         cell.expand(&Surroundings { file, seed: 0, measure: None }, &mut points).ok()?;
         Some(points)
-    }
-
-    fn remove_system(&mut self, system: &str) {
-        let values = self.systems().into_iter().filter(|other| other != system).map(Scalar::Text).collect();
-        self.parameters.insert("system".to_owned(), super::Setting { values, place: super::flag("faults") });
-        self.parameters.retain(|key, _| key.split_once('.').is_none_or(|(owner, _)| owner != system));
     }
 }
 

@@ -63,7 +63,12 @@ impl Reader<'_> {
     }
 
     fn cell(&self, start: usize, table: &DeTable<'_>, study: Option<Study>) -> Result<DraftCell, PlanError> {
-        let mut cell = DraftCell { name: String::new(), line: self.line(start), parameters: BTreeMap::new() };
+        let mut cell = DraftCell {
+            name: String::new(),
+            line: self.line(start),
+            parameters: BTreeMap::new(),
+            planned_systems: Vec::new(),
+        };
         for (key, value) in table {
             match (&key.get_ref()[..], value.get_ref()) {
                 ("name", _) => {

@@ -157,6 +157,21 @@ fn the_source_of_a_plan_contains_the_changes_of_the_command_line() {
 }
 
 #[test]
+fn a_chosen_system_keeps_every_cell_that_it_has_in_the_plan() {
+    let own = |plan: Plan, system: &str| {
+        let points = plan.points.into_iter().filter(|point| point.system.name() == system);
+        Vec::from_iter(points.map(|point| point.cell))
+    };
+    let headline = || Plan::draft("headline").unwrap();
+    let mut draft = headline();
+    draft.set("system", ["raft", "unreplicated"].map(|it| Scalar::Text(it.into())).into());
+    draft.drop_foreign_switches().unwrap();
+    for system in ["raft", "unreplicated"] {
+        assert_eq!(own(draft.clone().finish().unwrap(), system), own(headline().finish().unwrap(), system));
+    }
+}
+
+#[test]
 fn errors_name_the_flag_whose_value_is_out_of_range() {
     let mut draft = Draft::one_cell();
     draft.set("value_bytes", vec![Scalar::Integer(1)]);
