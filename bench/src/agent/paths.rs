@@ -68,7 +68,9 @@ pub(crate) fn try_all(destinations: &[Destination]) -> anyhow::Result<Vec<Path>>
 
 /// Begins to compare this host machine's clock with those at some addresses, each at its interval.
 pub(crate) fn watch_clocks(targets: Vec<(SocketAddr, Duration)>) -> anyhow::Result<ClockWatch> {
-    let watch =
-        ports::udp(Ipv4Addr::UNSPECIFIED.into()).and_then(|socket| ClockWatch::start(socket, targets));
+    // Agents on loopback share their ports, and one at all addresses could take that of a replica which is starting.
+    let is_here = targets.iter().all(|(address, _)| address.ip().is_loopback());
+    let address = if is_here { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED };
+    let watch = ports::udp(address.into()).and_then(|socket| ClockWatch::start(socket, targets));
     watch.context("cannot probe the clocks of the host machines")
 }

@@ -4,7 +4,7 @@ use qlab_journal::SEGMENT_BYTES_DEFAULT;
 use qlab_kernel::limits::RECORD_BYTES_MAX;
 use qlab_machines::MachineKind;
 
-use super::size::CONNECTIONS_MAX;
+use super::size::{CONNECTIONS_MAX, SNAPSHOT_LOG_BYTES};
 use super::{Plan, Point};
 
 /// Highest number of groups.
@@ -18,7 +18,7 @@ const IDLE_BYTES: u64 = 20 << 20;
 const BUSY_BYTES: u64 = 256 << 20;
 /// Bytes that a write takes in a log besides its value, and how often a replica may hold it.
 const WRITE_BYTES: f64 = 64.0;
-const WRITE_COPIES: f64 = 2.0;
+const WRITE_COPIES: u64 = 2;
 
 impl Point {
     /// Number of the processes of all groups.
@@ -77,10 +77,30 @@ impl Plan {
     /// About the memory that a replica of a point needs beyond its state. Its groups share the writes.
     pub(crate) fn log_bytes(&self, point: &Point) -> u64 {
         let groups = u64::from(point.groups);
+        let written = WRITE_COPIES * self.written_bytes(point);
+        (groups * IDLE_BYTES + written).clamp(BUSY_BYTES, groups * BUSY_BYTES)
+    }
+
+    /// The part of that without which it cannot run: its log until the first snapshot.
+    pub(crate) fn least_log_bytes(&self, point: &Point) -> u64 {
+        if point.has_store() { self.written_bytes(point).min(SNAPSHOT_LOG_BYTES) } else { 0 }
+    }
+
+    /// About the disk that a replica of a built-in system needs beyond its state: a reserved segment, the
+    /// log until a snapshot, and the segment in which that log begins.
+    pub(crate) fn journal_bytes(&self, point: &Point) -> u64 {
+        if point.system.entry().is_none() || !point.is_service() {
+            return 0;
+        }
+        let (groups, segment_bytes) = (u64::from(point.groups), point.segment_bytes());
+        groups * segment_bytes + self.written_bytes(point).min(groups * (SNAPSHOT_LOG_BYTES + segment_bytes))
+    }
+
+    /// About what the load adds to a replica's log.
+    fn written_bytes(&self, point: &Point) -> u64 {
         let seconds = (point.warmup(self.warmup) + point.measure(self.measure)).as_secs_f64();
         let writes = point.expected_per_s() * seconds * (1.0 - point.mix.read_fraction());
-        let written = (WRITE_COPIES * writes * (f64::from(point.values.mean()) + WRITE_BYTES)) as u64;
-        (groups * IDLE_BYTES + written).clamp(BUSY_BYTES, groups * BUSY_BYTES)
+        (writes * (f64::from(point.values.mean()) + WRITE_BYTES)) as u64
     }
 }
 

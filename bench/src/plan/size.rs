@@ -27,7 +27,7 @@ const UNANSWERED_BYTES_MAX: u64 = 16 << 20;
 /// Bytes that a replica needs for each byte of its state, in memory and on disk: state, log and snapshot.
 const BYTES_PER_STATE_BYTE: u64 = 3;
 /// The default of `snapshot_log_bytes`. A state of about this size has a log that is longer than itself.
-const SNAPSHOT_LOG_BYTES: u64 = 64 << 20;
+pub(super) const SNAPSHOT_LOG_BYTES: u64 = 64 << 20;
 
 impl Point {
     /// Unanswered requests that one connection may have: fewer where values are large. Those of a closed loop divide among the groups.
@@ -131,7 +131,7 @@ impl Point {
     }
 
     /// Whether its replicas apply a log to the bounded store.
-    fn has_store(&self) -> bool {
+    pub(super) fn has_store(&self) -> bool {
         self.system.about().keys == Keys::Store
     }
 }

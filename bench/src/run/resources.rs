@@ -41,6 +41,7 @@ pub(super) fn sittings(
     let fits = |sitting: &[usize]| {
         let fits_on = |(machine, resources): (usize, &Resources)| {
             let (mut replicas_bytes, mut histories_bytes, mut processes, mut further) = (0, 0, 0, 0);
+            let mut of_loads = 0;
             for point in sitting.iter().chain([&floor]).map(|place| points[*place]) {
                 let (replica_bytes, history_bytes) = plan.resident_bytes(point);
                 let replicas =
@@ -48,6 +49,7 @@ pub(super) fn sittings(
                 replicas_bytes += replicas * replica_bytes;
                 processes += replicas * u64::from(point.groups);
                 further += replicas * u64::from(point.groups - 1);
+                of_loads += load_ports(point, machine);
                 histories_bytes += if machine == 0 { history_bytes } else { 0 };
             }
             let has = |available: Option<u64>, needed| {
@@ -57,7 +59,7 @@ pub(super) fn sittings(
                 && has(resources.disk, replicas_bytes)
                 && further <= FURTHER_PROCESSES_PER_CORE * resources.cores
                 && resources.files.is_none_or(|files| files >= OTHER_FILES + FILES_PER_PROCESS * processes)
-                && resources.ports.is_none_or(|ports| ports >= OTHER_PORTS + processes)
+                && resources.ports.is_none_or(|ports| ports >= OTHER_PORTS + processes + of_loads)
         };
         sitting.len() < SITTING_MAX && machines.iter().enumerate().all(fits_on)
     };
@@ -76,6 +78,17 @@ pub(super) fn sittings(
     sittings
 }
 
+/// The ports of a point's load on this host machine, which is number 0, or on another. Each generator takes one, and so
+/// does the comparison of clocks.
+fn load_ports(point: &Point, machine: usize) -> u64 {
+    let generators = match machine.checked_sub(1) {
+        None if point.generator_places.is_empty() => point.generators.into(),
+        None => 0,
+        Some(place) => point.generator_places.iter().filter(|it| **it == place).count() as u64,
+    };
+    generators + u64::from(generators > 0)
+}
+
 /// Fails if a cell needs more than there is: on each of `hosts` for one replica, or without them under `dir` for all.
 pub fn check(plan: &Plan, hosts: &[Arc<Agent>], dir: &Path, is_predicted: bool) -> anyhow::Result<()> {
     let here = Resources::here(dir);
@@ -90,15 +103,14 @@ pub fn check(plan: &Plan, hosts: &[Arc<Agent>], dir: &Path, is_predicted: bool) 
         }
     }
     if hosts.is_empty() {
-        let needed = |point: &Point| point.needed_bytes();
-        return check_resources(plan, here, needed, "for all replicas together, but the host machine");
+        let replicas = |point: &Point| point.started_replicas();
+        return check_resources(plan, here, replicas, "for all replicas together, but the host machine");
     }
-    let needed = |point: &Point| point.needed_bytes() / u64::from(point.processes());
     hosts.iter().try_for_each(|agent| {
         check_resources(
             plan,
             agent.ready.resources,
-            needed,
+            |point| point.started_replicas().min(1),
             &format!("for each replica, but host machine {}", agent.name),
         )
     })
@@ -141,15 +153,22 @@ fn check_groups(plan: &Plan, point: &Point, has: Resources, replicas: u64, who: 
 fn check_resources(
     plan: &Plan,
     resources: Resources,
-    needed: impl Fn(&Point) -> u64,
+    replicas: fn(&Point) -> u32,
     who: &str,
 ) -> anyhow::Result<()> {
-    let check = |what, available: Option<u64>, is_used: fn(&&Point) -> bool| {
+    let check = |what,
+                 available: Option<u64>,
+                 is_used: fn(&&Point) -> bool,
+                 log_bytes: fn(&Plan, &Point) -> u64| {
+        let needed = |point: &Point| {
+            let state_bytes = point.needed_bytes() / u64::from(point.processes());
+            u64::from(replicas(point)) * (state_bytes + log_bytes(plan, point))
+        };
         let largest = plan.points.iter().filter(is_used).max_by_key(|point| needed(point));
         let (Some(available), Some(largest)) = (available, largest) else { return Ok(()) };
         ensure!(
             needed(largest) <= available,
-            "cell {:?}: {} needs about {} of {what} {who} has {}: use fewer keys or smaller values",
+            "cell {:?}: {} needs about {} of {what} {who} has {}: use fewer keys, smaller values or a lower load",
             largest.cell,
             largest.system,
             bytes(needed(largest) as f64),
@@ -157,8 +176,8 @@ fn check_resources(
         );
         Ok(())
     };
-    check("memory", resources.memory, |_| true)?;
-    check("free disk", resources.disk, |point| point.durability != Durability::Memory)
+    check("memory", resources.memory, |_| true, Plan::least_log_bytes)?;
+    check("free disk", resources.disk, |point| point.durability != Durability::Memory, Plan::journal_bytes)
 }
 
 #[cfg(test)]
@@ -211,6 +230,31 @@ mod tests {
     }
 
     #[test]
+    fn load_generators_take_ports() {
+        let text = "name = 'a'\n[[cell]]\nname = 'b'\ngenerators = 16\nload = ['open:1', 'open:2', 'open:3']";
+        let plan = Draft::parse("a.toml", text).unwrap().finish().unwrap();
+        let of =
+            |ports| sittings(&plan, &Vec::from_iter(&plan.points), 0, &[Resources { ports, ..UNLIMITED }]);
+        assert_eq!([of(Some(64)).len(), of(Some(63)).len()], [1, 2]);
+    }
+
+    #[test]
+    fn the_log_of_a_small_state_counts_if_the_load_fills_it() {
+        let fits = |load: &str, has| {
+            let mut draft = Draft::one_cell();
+            draft.set("keys", vec![Scalar::Integer(100)]);
+            draft.set("load", vec![Scalar::Text(load.into())]);
+            check_resources(&draft.finish().unwrap(), has, Point::started_replicas, "it").is_ok()
+        };
+        for has in [
+            Resources { disk: Some(300 << 20), ..UNLIMITED },
+            Resources { memory: Some(128 << 20), ..UNLIMITED },
+        ] {
+            assert_eq!([fits("open:100", has), fits("closed:4096", has)], [true, false]);
+        }
+    }
+
+    #[test]
     fn clusters_with_many_groups_share_a_sitting_only_on_many_cores() {
         let text =
             "name = 'a'\n[[cell]]\nname = 'b'\nsystem = ['raft', 'abd']\ngroups = [1, 16]\nload = 'open:1'";
@@ -228,13 +272,13 @@ mod tests {
         let plan = draft.finish().unwrap();
         let refusal = |available| {
             let resources = Resources { disk: available, ..UNLIMITED };
-            check_resources(&plan, resources, Point::needed_bytes, "but it")
+            check_resources(&plan, resources, Point::started_replicas, "but it")
                 .map_err(|error| error.to_string())
                 .err()
         };
-        assert_eq!(refusal(Some(3 << 30)).or(refusal(None)), None);
+        assert_eq!(refusal(Some(4 << 30)).or(refusal(None)), None);
         let refusal = refusal(Some(1 << 30)).unwrap();
-        assert!(refusal.contains("raft needs about 2.81 GB of free disk"), "{refusal}");
+        assert!(refusal.contains("raft needs about 3.42 GB of free disk"), "{refusal}");
         assert!(refusal.contains("but it has 1.07 GB"), "{refusal}");
     }
 }
