@@ -175,6 +175,11 @@ pub trait Replicas {
         Ok(0)
     }
 
+    /// About how far the clock of a replica is ahead of this host machine's, in nanoseconds.
+    fn ahead_ns(&self, _node: usize) -> u64 {
+        0
+    }
+
     /// For each group, the status of every replica that serves and must have the common state.
     fn statuses(&mut self) -> anyhow::Result<Vec<Vec<Status>>>;
 

@@ -81,7 +81,12 @@ impl Clocks {
 
     /// What the clock of a host machine shows now, roughly. `None` is this one.
     pub fn now_ns(&self, place: Option<usize>) -> u64 {
-        monotonic_ns().wrapping_add(place.map_or(0, |place| self.ahead_ns(place)))
+        monotonic_ns().wrapping_add(self.ahead_of(place))
+    }
+
+    /// [`Self::ahead_ns`], where `None` is this host machine.
+    pub(crate) fn ahead_of(&self, place: Option<usize>) -> u64 {
+        place.map_or(0, |place| self.ahead_ns(place))
     }
 
     /// The results of the first exchanges.

@@ -3,17 +3,20 @@
 //! A closed loop begins a turn with empty queues, and all its operations count, over the time until the last answer. An open loop has a
 //! margin of load before its window, for the cold caches, and the window goes on while the system stalls.
 
+pub(crate) mod continuous;
 mod deferred;
 
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::Duration;
 
+use anyhow::bail;
 use qlab_loadgen::clock::{monotonic_ns, nanoseconds};
 use qlab_loadgen::internal::{Glance, Joined, Offer, Taken};
 use qlab_loadgen::run::{Moment, Spec};
 use qlab_report::internal::{Noise, Server, Turn};
 use serde::{Deserialize, Serialize};
 
+use self::continuous::Disagreement;
 use self::deferred::Deferred;
 use super::generators::{Generators, Loaded, Offering};
 use super::saturation::Saturation;
@@ -38,6 +41,11 @@ const TURN_MEDIANS: u32 = 3;
 /// A step of `saturate` lasts so many median latencies, and at most half a turn.
 const STEP_MEDIANS: u32 = 8;
 const STEP_MIN: Duration = Duration::from_millis(20);
+/// Several generators get the order for a turn so long before it begins, and a round trip earlier.
+const NOTICE_MIN: Duration = Duration::from_millis(2);
+/// A turn is made again if its generators begin further apart than its length divided by this, and than a margin.
+const APART_SHARE: u32 = 10;
+const ATTEMPTS_MAX: u32 = 6;
 
 /// What a cluster is asked to do. Its load ends when no further call can come.
 #[derive(Clone, Copy, Debug)]
@@ -46,6 +54,8 @@ pub(crate) enum Call {
     Turn,
     /// Says what becomes of its last turn.
     Close(Closing),
+    /// After the last turn: makes a [continuous] window, if its system needs one.
+    Sustain,
 }
 
 /// How a cycle has ended.
@@ -92,7 +102,9 @@ pub(super) fn interleaved(
         trial,
         watcher,
         deferred: Deferred::of(trial),
+        notice: NOTICE_MIN + trial.control_round_trip(),
         offer: Offer {
+            at_ns: None,
             length: line.length,
             margin: Duration::ZERO,
             overtime: Duration::ZERO,
@@ -119,6 +131,8 @@ struct Taker<'a, 'w> {
     /// The length of each measured turn, and the order for it.
     length: Duration,
     offer: Offer,
+    /// The time from an order to its turn, for several generators.
+    notice: Duration,
     /// Whether the warm-up is over.
     has_begun: bool,
     /// By generator.
@@ -144,7 +158,7 @@ impl Taker<'_, '_> {
         if !self.offering.await_ready(self.cluster, &mut watch(self.watcher))? {
             return Ok(());
         }
-        self.deferred.await_rest(self.cluster, self.trial)?;
+        self.deferred.await_rest(self.cluster, self.trial, self.watcher.clocks(), monotonic_ns())?;
         self.cluster.stand_still()?;
         let (mut reply, mut pending) = (Some(Reply::Ready), None);
         while reply.is_some_and(|reply| line.replies.send(reply).is_ok())
@@ -160,6 +174,7 @@ impl Taker<'_, '_> {
                     pending.take().into_iter().for_each(|pending| self.close(pending, closing));
                     Some(Reply::Ready)
                 }
+                Call::Sustain => self.sustain()?.then_some(Reply::Ready),
             };
         }
         Ok(())
@@ -244,23 +259,65 @@ impl Taker<'_, '_> {
         Ok(Some(each * outstanding))
     }
 
-    /// `None` if the load has ended.
+    /// Compares the turns with a continuous window, once in a run. Returns false if the load has ended.
+    fn sustain(&mut self) -> anyhow::Result<bool> {
+        let Trial { point, slot, .. } = self.trial;
+        let turns = Vec::from_iter(self.turns.all.iter().copied().filter(|turn| !turn.is_replaced));
+        if !point.needs_continuous_window() || slot.round > 1 || turns.is_empty() || self.turns.is_compared {
+            return Ok(true);
+        }
+        self.turns.is_compared = true;
+        let length = self.trial.measure().clamp(continuous::LENGTH_MIN, continuous::LENGTH_MAX);
+        let offer = Offer { length, overtime: Duration::ZERO, is_warmup: true, ..self.offer };
+        for _ in 0..continuous::ATTEMPTS {
+            let Some(Pending { turn, glance, .. }) = self.turn(offer)? else { return Ok(false) };
+            self.turns.disagreement = if point.load.is_closed() {
+                Disagreement::of_throughput(&turns, &turn)
+            } else {
+                Disagreement::of_latency(&turns, &turn).filter(|_| glance.has_grown)
+            };
+            if self.turns.disagreement.is_none() {
+                break;
+            }
+        }
+        Ok(true)
+    }
+
+    /// A turn in which all generators overlap; `None` if the load has ended. Each would otherwise have the cluster to itself.
     fn turn(&mut self, offer: Offer) -> anyhow::Result<Option<Pending>> {
+        let apart_max = MARGIN_MIN.max(offer.length / APART_SHARE);
+        let mut notice = self.notice;
+        for _ in 0..ATTEMPTS_MAX {
+            let Some(pending) = self.attempt(offer, notice)? else { return Ok(None) };
+            let apart = Duration::from_nanos(pending.glance.apart_ns);
+            if apart <= apart_max {
+                return Ok(Some(pending));
+            }
+            notice += 2 * apart;
+        }
+        bail!(
+            "the load generators did not begin a turn together in {ATTEMPTS_MAX} attempts: use fewer, or longer turns"
+        )
+    }
+
+    fn attempt(&mut self, offer: Offer, notice: Duration) -> anyhow::Result<Option<Pending>> {
         let late = self.deferred.note_pause(self.cluster.effort(None)?, nanoseconds(self.length));
         let before = self.cluster.used()?;
         self.cluster.resume()?;
-        let Some(taken) = self.offering.turn(self.cluster, &mut watch(self.watcher), offer)? else {
+        let Some(taken) = self.offering.turn(self.cluster, &mut watch(self.watcher), offer, notice)? else {
             return Ok(None);
         };
         let during = self.cluster.effort(None)?;
-        let aftermath = self.deferred.await_rest(self.cluster, self.trial)?;
+        let glance = Glance::of(&taken);
+        let aftermath =
+            self.deferred.await_rest(self.cluster, self.trial, self.watcher.clocks(), glance.drained_ns)?;
         self.cluster.stand_still()?;
         let after = self.cluster.used()?;
         self.watcher.watch(self.cluster, None)?;
         // The answers to the laboratory's own questions are no late work.
         self.cluster.effort(None)?;
 
-        let (glance, deferred) = (Glance::of(&taken), late.then(aftermath.effort));
+        let deferred = late.then(aftermath.effort);
         let of_window = |whole: u64| (whole as f64 * glance.share) as u64;
         let deferred_ns = match self.trial.point.load.is_closed() {
             true => of_window(deferred.needed_ns),
@@ -303,6 +360,7 @@ impl Taker<'_, '_> {
                 .for_each(|(joined, taken)| joined.add(taken, glance.length_ns, turn.deferred_ns));
             used.iter_mut().zip(&self.used).for_each(|(used, before)| *used = before.plus(used));
             self.used = used;
+            self.turns.growing += usize::from(glance.has_grown);
             self.convergences.extend(converged_after);
         }
     }

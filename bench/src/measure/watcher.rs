@@ -71,6 +71,10 @@ impl Replicas for Checked<'_> {
         self.clocks.wall_skew_ns(&self.trial.replica_places())
     }
 
+    fn ahead_ns(&self, node: usize) -> u64 {
+        self.clocks.ahead_of(self.trial.place(node))
+    }
+
     fn is_interrupted(&self) -> bool {
         self.trial.interrupt.is_requested()
     }

@@ -7,6 +7,7 @@ use qlab_report::internal::{Server, Turn};
 
 use super::generators::{Generators, Loaded, drive, idle};
 use super::saturation::Saturation;
+use super::turns::continuous::Disagreement;
 use super::watcher::Watcher;
 use crate::cluster::Cluster;
 use crate::cluster::used::Used;
@@ -39,11 +40,25 @@ pub(crate) struct Turns {
     pub(crate) saturation: Option<Saturation>,
     /// Operations that failed in the turns that were replaced.
     pub(super) replaced_failures: u64,
+    /// The turns that count in which the queue of an open loop grew.
+    pub(super) growing: usize,
+    /// Whether a continuous window was made, and how it has contradicted the turns.
+    pub(super) is_compared: bool,
+    pub(super) disagreement: Option<Disagreement>,
 }
 
 impl Window {
     pub(crate) const fn is_continuous(&self) -> bool {
         self.turns.is_none()
+    }
+
+    /// Whether the queue grew in most turns. One alone may have ended in a stall.
+    pub(super) fn has_growing_queue(&self) -> bool {
+        self.turns.as_ref().is_some_and(|it| it.growing > 1 && 2 * it.growing > self.counted_turns().count())
+    }
+
+    pub(crate) fn disagreement(&self) -> Option<Disagreement> {
+        self.turns.as_ref()?.disagreement
     }
 
     /// The turns that make the window.

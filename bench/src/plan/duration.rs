@@ -72,6 +72,9 @@ impl Plan {
                 if let Some(turn) = turn {
                     // Clusters start side by side, and have no cool-down.
                     now_s += one_s - START_S + SWITCH_S * self.measure.div_duration_f64(turn);
+                    if slot.round == 1 && point.needs_continuous_window() {
+                        now_s += load_s;
+                    }
                     now_s += FURTHER_PROCESS_S * f64::from(point.all_processes() - point.processes());
                     continue;
                 }

@@ -52,6 +52,13 @@ impl Point {
         kinds.into_iter().find_map(|(applies, kind)| applies.then_some(kind))
     }
 
+    /// Whether its turns must be compared with a continuous window. A capacity is confirmed in one anyway.
+    pub(crate) fn needs_continuous_window(&self) -> bool {
+        let is_own =
+            qlab_node::systems::NAMES.contains(&self.system.name()) || self.system == self.system.floor();
+        !is_own && self.objective.is_none()
+    }
+
     /// The numbers of outstanding requests among which `saturate` searches.
     pub(crate) fn outstanding_range(&self) -> RangeInclusive<u32> {
         let is_gentle = self.running.as_ref().is_some_and(|running| !running.allows_overload);

@@ -39,7 +39,7 @@ pub(crate) enum Request {
     WarmUp,
     Turn,
     Close(Closing),
-    /// Judges the history, and ends the cluster.
+    /// Makes the continuous window, if the system needs one. Then judges the history, and ends the cluster.
     End,
 }
 
@@ -156,7 +156,8 @@ fn serve(seat: &Seat<'_>) -> anyhow::Result<()> {
             Request::WarmUp => seat.call(Call::WarmUp),
             Request::Turn => seat.call(Call::Turn),
             Request::Close(closing) => seat.call(Call::Close(closing)),
-            Request::End => None,
+            // The dealer expects no answer before the last.
+            Request::End => seat.call(Call::Sustain).and(None),
         };
     }
     Ok(())

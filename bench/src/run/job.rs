@@ -53,6 +53,8 @@ pub(super) struct Measured {
     pub(super) has_left_keys: bool,
     /// The search that its warm-up has made for the load `saturate`.
     pub(super) saturation: Option<Saturation>,
+    /// Whether a continuous window has contradicted its turns.
+    pub(super) is_unsustained: bool,
     /// What its connections were given.
     pub(super) tuning: Tuning,
     pub(super) remarks: Vec<String>,
@@ -96,6 +98,7 @@ impl Measured {
             tuning: trial.tuning(),
             version: measured.claims.version,
             has_left_keys: measured.has_left_keys,
+            is_unsustained: measured.window.disagreement().is_some(),
             saturation: measured.window.turns.and_then(|turns| turns.saturation),
             violation: (has_details && cell.verdict == Verdict::Violated).then_some(measured.judgement),
             logs: trial.point.system.is_routed().then(|| trial.dir.clone()),

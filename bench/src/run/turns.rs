@@ -195,7 +195,10 @@ impl Clusters<'_> {
         let witness = is_used_here.then(|| Witness::begin(self.work)).transpose()?;
         let hosts = self.hosts.iter().map(|agent| agent.dialogue()).collect();
         let mut table = Seated { seats, witness, hosts, progress: &results.progress, is_live: self.is_live };
-        self.dealer.deal(&mut table, &lengths, plan.measure)
+        if !self.dealer.deal(&mut table, &lengths, plan.measure)? {
+            return Ok(false);
+        }
+        Ok(seats.iter().all(|seat| seat.call(Call::Sustain).is_some()))
     }
 
     pub(super) fn record_turns(

@@ -1,5 +1,7 @@
 //! Clusters that take turns.
 
+mod flattery;
+
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 

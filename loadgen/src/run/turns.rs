@@ -8,6 +8,7 @@ use qlab_trace::Sample;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::UnboundedReceiver;
 
+use super::growth::{self, LOOKS};
 use super::outcome::{Outcome, RunError};
 use super::shell::{DRAIN_MARGIN, Shell};
 use super::spec::Spec;
@@ -35,6 +36,8 @@ pub struct Turns {
 /// The order for one turn.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Offer {
+    /// When it begins, by the generator's clock; `None` for at once.
+    pub at_ns: Option<u64>,
     /// Time in which measured operations begin. The window of a closed loop goes on until all of them have ended.
     pub length: Duration,
     /// Load of an open loop before its window. An answer that takes longer is a sign of a stall.
@@ -56,6 +59,10 @@ pub struct Taken {
     pub answered: u64,
     /// Processor time of the generator for these.
     pub cpu_ns: u64,
+    /// When its last operation ended.
+    pub drained_ns: u64,
+    /// Whether the queue of an open loop grew.
+    pub has_grown: bool,
 }
 
 impl Taken {
@@ -121,6 +128,11 @@ impl<T: Target> Shell<T> {
         };
         // Made before the clock is read, because that takes a while.
         *self.driver.recorder() = Recorder::new(Window { start_ns: 0, end_ns: longest_ns }, longest_ns);
+        while let Some(at_ns) = offer.at_ns.filter(|at_ns| monotonic_ns() < *at_ns) {
+            if stop.unless_given(self.wake(at_ns)).await.transpose()?.is_none() {
+                return Ok(None);
+            }
+        }
         let (answered, cpu_ns) = (self.driver.counters().completed, thread_cpu_ns());
         self.now_ns = monotonic_ns();
         let (origin_ns, start_ns) = (self.now_ns - *tape_ns, self.after(margin));
@@ -130,14 +142,21 @@ impl<T: Target> Shell<T> {
         self.target.begin_load();
         self.driver.offer_from(origin_ns, load);
         self.carry_out();
-        if self.offer(start_ns + nanoseconds(offer.length), stop).await? {
-            return Ok(None);
-        }
+        let mut ages_ns = [0; LOOKS];
         if let Load::Open { .. } = load {
+            for (look, age_ns) in (1..).zip(&mut ages_ns) {
+                if self.offer(start_ns + nanoseconds(offer.length) * look / LOOKS as u64, stop).await? {
+                    return Ok(None);
+                }
+                *age_ns =
+                    self.driver.awaited_since_ns().map_or(0, |since_ns| self.now_ns.saturating_sub(since_ns));
+            }
             if self.outlast_stall(margin, start_ns + longest_ns, stop).await? {
                 return Ok(None);
             }
             self.driver.recorder().cut(self.now_ns + 1);
+        } else if self.offer(start_ns + nanoseconds(offer.length), stop).await? {
+            return Ok(None);
         }
         self.driver.end_load(self.now_ns);
         *tape_ns = self.now_ns - origin_ns;
@@ -151,7 +170,13 @@ impl<T: Target> Shell<T> {
         self.driver.trace().window = Window::NONE;
         let mut recorder = std::mem::replace(self.driver.recorder(), Recorder::new(Window::NONE, 1));
         recorder.cut(self.now_ns + 1);
-        Ok(Some(Taken { recorder, answered, cpu_ns }))
+        Ok(Some(Taken {
+            recorder,
+            answered,
+            cpu_ns,
+            drained_ns: self.now_ns,
+            has_grown: growth::grows(ages_ns),
+        }))
     }
 
     /// Offers the load until all operations of some moment were answered within `prompt`, or until `until_ns`. Otherwise the end of a turn
@@ -244,6 +269,12 @@ pub struct Glance {
     pub max_ns: Option<u64>,
     /// The time without any queue: the quickest answer, for the kind of operation and the generator where that is longest.
     pub unqueued_ns: u64,
+    /// The time from the start of the first generator to that of the last.
+    pub apart_ns: u64,
+    /// When the last operation ended.
+    pub drained_ns: u64,
+    /// Whether a queue grew.
+    pub has_grown: bool,
 }
 
 impl Glance {
@@ -257,7 +288,11 @@ impl Glance {
         let response = Some(&all.response).filter(|it| !it.is_empty());
         let length_ns = |it: &Taken| it.recorder.window().len_ns();
         let per_ns: f64 = taken.iter().map(|it| it.operations() as f64 / length_ns(it) as f64).sum();
+        let starts_ns = || taken.iter().map(|it| it.recorder.window().start_ns);
         Self {
+            apart_ns: starts_ns().max().unwrap_or(0) - starts_ns().min().unwrap_or(0),
+            drained_ns: taken.iter().map(|it| it.drained_ns).max().unwrap_or(0),
+            has_grown: taken.iter().any(|it| it.has_grown),
             operations: all.completed,
             share: all.completed as f64 / taken.iter().map(|it| it.answered).sum::<u64>().max(1) as f64,
             failed: records().map(|it| it.errors + it.unknown).sum(),

@@ -1,7 +1,7 @@
 //! `qlab ab --turns`: deals out the turns of two versions.
 //!
 //! Each round gives each row two fresh runs with one cluster each, so the luck of a process averages out too. The clusters start side by side,
-//! warm up one after the other, take their turns, and are judged side by side. The version that begins alternates.
+//! warm up one after the other, take their turns, and end one after the other. The version that begins alternates.
 //!
 //! Both versions get the same load: the old one alone searches for `saturate`, and its throughput is the base of loads in percent.
 
@@ -195,8 +195,11 @@ impl Comparison<'_> {
         if lengths.len() < 2 || !dealer.deal(&mut table, &lengths, window)? {
             row.offered.obstacle = Some("a load has ended early, so choose a shorter --measure".into());
         }
-        table.runs.iter().for_each(|run| run.process.send(Request::End));
-        let [old, new] = order.map(|place| table.runs[place].result());
+        // One after the other, because a run may end with a continuous window.
+        let [old, new] = order.map(|place| {
+            table.runs[place].process.send(Request::End);
+            table.runs[place].result()
+        });
         let cycles = table.cycles.iter().map(|turns| order.map(|place| turns[place])).collect();
         row.rounds.push(Pair { old: old?, new: new?, cycles });
         Ok(())
@@ -284,6 +287,10 @@ impl Table for Seated<'_> {
     fn close(&mut self, closing: Closing) -> anyhow::Result<()> {
         let Closing { cycle, noise, is_replaced } = closing;
         self.cycles.push(self.last.map(|turn| Turn { cycle, noise, is_replaced, ..turn }));
-        self.runs.iter_mut().try_for_each(|run| run.ask(Request::Close(closing)).map(drop))
+        // Earlier versions cannot read the others.
+        let noise = noise.filter(|it| matches!(it, Noise::Programs | Noise::Hypervisor | Noise::Disk));
+        self.runs
+            .iter_mut()
+            .try_for_each(|run| run.ask(Request::Close(Closing { noise, ..closing })).map(drop))
     }
 }

@@ -57,7 +57,8 @@ enum News {
 /// A generator that takes turns. Dropping it ends them.
 enum Taker {
     Here(UnboundedSender<Offer>),
-    There(Arc<Berth>),
+    /// With about how far its clock is ahead.
+    There(Arc<Berth>, u64),
 }
 
 impl Offering {
@@ -110,7 +111,7 @@ impl Offering {
                 }
             });
             let (taker, offers) = unbounded_channel();
-            let there = |remote: &Remote| Taker::There(remote.berth.clone());
+            let there = |remote: &Remote| Taker::There(remote.berth.clone(), remote.ahead_ns);
             offering.takers.extend(has_turns.then(|| remote.as_ref().map_or(Taker::Here(taker), there)));
             let offer = move || {
                 let offer = || match remote {
@@ -143,19 +144,25 @@ impl Offering {
         self.watch_until(cluster, watch, |it| it.ready == it.threads.len())
     }
 
-    /// The results of one turn, by generator; `None` if the load has ended instead.
+    /// The results of one turn, by generator; `None` if the load has ended instead. Several generators begin together, after
+    /// the time of `notice`.
     pub(in crate::measure) fn turn<C: Cluster + ?Sized>(
         &mut self,
         cluster: &mut C,
         watch: Watch<'_, C>,
         offer: Offer,
+        notice: Duration,
     ) -> anyhow::Result<Option<Vec<Taken>>> {
+        let at_ns = (self.takers.len() > 1).then(|| monotonic_ns() + nanoseconds(notice));
         let parts = offer.outstanding.map(|all| sited::apportion(all as usize, &self.shares));
         for (number, taker) in self.takers.iter().enumerate() {
             let offer = Offer { outstanding: parts.as_ref().map(|parts| parts[number] as u32), ..offer };
             match taker {
-                Taker::Here(offers) => _ = offers.send(offer),
-                Taker::There(berth) => berth.carry_out(&Order::Turn(offer)),
+                Taker::Here(offers) => _ = offers.send(Offer { at_ns, ..offer }),
+                Taker::There(berth, ahead_ns) => {
+                    let at_ns = at_ns.map(|at_ns| at_ns.wrapping_add(*ahead_ns));
+                    berth.carry_out(&Order::Turn(Offer { at_ns, ..offer }));
+                }
             }
         }
         self.watch_until(cluster, watch, |it| it.drained > 0 || it.taken.iter().all(Option::is_some))?;
@@ -239,7 +246,7 @@ impl Drop for Offering {
 
 impl Drop for Taker {
     fn drop(&mut self) {
-        if let Self::There(berth) = self {
+        if let Self::There(berth, _) = self {
             berth.carry_out(&Order::EndTurns);
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use qlab_loadgen::history::Piece;
 use qlab_loadgen::internal::Taken;
-use qlab_loadgen::run::{Moment, Outcome};
+use qlab_loadgen::run::{Moment, Outcome, RunError};
 use qlab_loadgen::share::Share;
 use qlab_report::Interference;
 use qlab_report::internal::Sampled;
@@ -16,7 +16,7 @@ use tokio::sync::mpsc::Sender;
 use tokio::sync::watch;
 
 use super::Loaded;
-use crate::agent::generator::Load;
+use crate::agent::generator::{Load, LoadFailure};
 use crate::agent::{Order, Report};
 use crate::common::interrupt::Interrupt;
 use crate::hosts::Berth;
@@ -90,6 +90,7 @@ impl Remote {
                 }
                 Ok(Report::Took(mut taken)) => {
                     taken.recorder.begin_at(taken.recorder.window().start_ns.wrapping_sub(ahead_ns));
+                    taken.drained_ns = taken.drained_ns.wrapping_sub(ahead_ns);
                     took(*taken);
                 }
                 Ok(Report::Interference(reported)) => (interference, unanswered) = (reported, unanswered - 1),
@@ -99,7 +100,11 @@ impl Remote {
                     packed.check(parts).with_context(|| format!("host machine {}", berth.name))?;
                     ended = Some(*outcome);
                 }
-                Ok(Report::LoadEnded { outcome: Err(reason), .. } | Report::Lost { reason, .. }) => {
+                Ok(Report::LoadEnded { outcome: Err(LoadFailure::Stopped), .. }) => bail!(RunError::Stopped),
+                Ok(
+                    Report::LoadEnded { outcome: Err(LoadFailure::Error(reason)), .. }
+                    | Report::Lost { reason, .. },
+                ) => {
                     bail!("the load generator on host machine {}: {reason}", berth.name)
                 }
                 Ok(_) | Err(_) => {}

@@ -11,8 +11,9 @@ use qlab_timed::effort::Effort;
 
 use crate::cluster::Cluster;
 use crate::common::clock::{Stopwatch, wait};
+use crate::hosts::clock::Clocks;
 use crate::trial::Trial;
-use crate::workloads::eventual::difference;
+use crate::workloads::eventual::{difference, equal_since_ns};
 
 /// Longest wait for the replicas to rest, and each part of it between two checks for an interrupt.
 const REST_TIME_MAX: Duration = Duration::from_secs(30);
@@ -58,19 +59,26 @@ impl Deferred {
         Self { idle_share: IDLE_SHARE_MAX, linger: Duration::ZERO, spread }
     }
 
-    /// Waits until the cluster rests.
+    /// Waits until the cluster rests. Its last operation has ended at `drained_ns`.
     pub(super) fn await_rest(
         &self,
         cluster: &mut dyn Cluster,
         trial: &Trial<'_>,
+        clocks: &Clocks,
+        drained_ns: u64,
     ) -> anyhow::Result<Aftermath> {
-        let waited = Stopwatch::start();
-        let may_wait =
-            |spread| waited.elapsed() < spread + CONVERGENCE_TIME_MAX && !trial.interrupt.is_requested();
-        while self.spread.is_some_and(may_wait) && difference(&cluster.statuses()?).is_some() {
-            wait(COMPARE_INTERVAL);
+        let (waited, mut converged_after) = (Stopwatch::start(), None);
+        while let Some(spread) = self.spread.filter(|_| converged_after.is_none()) {
+            let groups = cluster.statuses()?;
+            if difference(&groups).is_none() {
+                let equal_ns = equal_since_ns(&groups, |node| clocks.ahead_of(trial.place(node)));
+                converged_after = Some(Duration::from_nanos(equal_ns.saturating_sub(drained_ns)));
+            } else if waited.elapsed() >= spread + CONVERGENCE_TIME_MAX || trial.interrupt.is_requested() {
+                converged_after = Some(waited.elapsed());
+            } else {
+                wait(COMPARE_INTERVAL);
+            }
         }
-        let converged_after = self.spread.map(|_| waited.elapsed());
         wait(self.linger.saturating_sub(waited.elapsed()));
         let mut effort = cluster.effort(Some(PATIENCE))?;
         while effort.goes_on && !trial.interrupt.is_requested() {

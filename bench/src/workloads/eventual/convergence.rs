@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use qlab_host::control::{ContentStatus, Status};
+use qlab_host::internal::recorded_at_ns;
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_system::Eventual;
 
@@ -55,7 +56,12 @@ impl Settlement {
         drained_ns: u64,
     ) -> anyhow::Result<Settling> {
         let wait = self.wait.get_or_insert_with(|| Wait::begin(&self.eventual, drained_ns));
-        self.comparison = match wait.compare(&replicas.statuses()?, monotonic_ns()) {
+        let groups = replicas.statuses()?;
+        self.comparison = match wait.compare(&groups, monotonic_ns()) {
+            Ok(Comparison::Equal { .. }) => {
+                let equal_ns = equal_since_ns(&groups, |node| replicas.ahead_ns(node));
+                Comparison::Equal { after_ns: equal_ns.saturating_sub(drained_ns) }
+            }
             Ok(comparison) => comparison,
             Err(next) => return Ok(Settling::AskAfter(next)),
         };
@@ -112,6 +118,13 @@ impl Wait {
             Err(POLL_INTERVAL_MIN.max(waited / 20))
         }
     }
+}
+
+/// Since when equal replicas have been so, by the controller's clock: the last of them has made its last record then. The time
+/// of the question would include the controller's distance. `ahead_ns` says how far the clock of a replica is ahead.
+pub(crate) fn equal_since_ns(groups: &[Vec<Status>], ahead_ns: impl Fn(usize) -> u64) -> u64 {
+    let since_ns = |status: &Status| recorded_at_ns(status).wrapping_sub(ahead_ns(status.node.into()));
+    groups.iter().flatten().map(since_ns).max().unwrap_or(0)
 }
 
 /// Why the replicas of a group are not equal; `None` if those of each are.

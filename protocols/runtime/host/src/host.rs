@@ -249,7 +249,7 @@ impl Host<'_> {
 
     /// Carries out the replica's effects.
     pub(crate) fn carry_out(&mut self, now: Time) -> anyhow::Result<()> {
-        self.pressure = self.replica.write(&mut self.journal).context(JOURNAL_FAILED)?;
+        self.pressure = self.replica.write(now, &mut self.journal).context(JOURNAL_FAILED)?;
         self.replica.send(&mut self.endpoint, &mut self.paths, &mut self.counts);
         self.replica.observe(now, &mut self.tracer, &mut self.observations);
         self.clients.note_queues(|client| self.endpoint.queued_bytes(client));
@@ -347,9 +347,9 @@ impl Host<'_> {
             memory_peak_kib: self.memory.peak_kib().unwrap_or_default(),
             journal: journal_status(&self.journal_counters),
             transport: self.endpoint.counts(),
-            counters: counters.into_iter().map(|(name, count)| (name.to_owned(), count)).collect(),
             ..status
         };
+        status.counters.extend(counters.into_iter().map(|(name, count)| (name.to_owned(), count)));
         crate::internal::set_congested_ns(&mut status, self.endpoint.congested_ns());
         status
     }

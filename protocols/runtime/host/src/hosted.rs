@@ -29,7 +29,7 @@ pub(crate) trait Hosted {
     fn add_yield(&mut self, to: Option<NodeId>);
     fn change_members(&mut self, voters: NodeSet);
     fn burst(&mut self, now: Time, durable: Lsn, paths: &[Path]);
-    fn write(&mut self, journal: &mut JournalThread) -> anyhow::Result<Pressure>;
+    fn write(&mut self, now: Time, journal: &mut JournalThread) -> anyhow::Result<Pressure>;
     fn send(&mut self, endpoint: &mut Endpoint, paths: &mut Paths, counts: &mut Status);
     fn observe(&mut self, now: Time, tracer: &mut Tracer, observations: &mut Observations);
     fn serve(
@@ -52,6 +52,8 @@ pub(crate) trait Hosted {
 pub(crate) struct Typed<P: Protocol, T> {
     pub(crate) replica: Replica<P>,
     pub(crate) tamper: T,
+    /// The time of the last burst with a record; `None` before the first.
+    pub(crate) recorded_at: Option<Time>,
     pub(crate) inputs: Vec<Input<P::Message>>,
     /// Whether it runs in a model that counts work.
     pub(crate) is_counted: bool,
@@ -103,8 +105,11 @@ impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
         }
     }
 
-    fn write(&mut self, journal: &mut JournalThread) -> anyhow::Result<Pressure> {
+    fn write(&mut self, now: Time, journal: &mut JournalThread) -> anyhow::Result<Pressure> {
         let driver = self.replica.driver();
+        if driver.records().next().is_some() {
+            self.recorded_at = Some(now);
+        }
         // Also without records, to pass `needed_from` on.
         Ok(journal.submit(driver.records(), driver.needed_from(), driver.awaited())?)
     }
@@ -168,6 +173,9 @@ impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
         let core = self.replica.driver().core();
         status.content =
             core.content().map(|it| ContentStatus { ranges: it.ranges, in_transit: it.in_transit });
+        if let Some(at) = self.recorded_at.filter(|_| status.content.is_some()) {
+            crate::internal::set_unchanged_ns(status, now.0.saturating_sub(at.0));
+        }
         status.leader = core.leader().map(|node| node.0);
         status.members = core.members();
         status.readings = core.readings(now);

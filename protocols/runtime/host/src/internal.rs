@@ -84,6 +84,21 @@ pub fn congested_ns(status: &Status) -> u64 {
     status.counters.get(CONGESTED_NS).copied().unwrap_or(0)
 }
 
+/// The same for [`recorded_at_ns`].
+const UNCHANGED_NS: &str = "(unchanged_ns)";
+
+/// When a replica of an eventually consistent store made its last record, by the clock of its host. Its
+/// content has not changed since. For any other, and without a record, it is the time of the status.
+/// Pauses between turns since then make it later by their length.
+#[must_use]
+pub fn recorded_at_ns(status: &Status) -> u64 {
+    status.at_ns.saturating_sub(status.counters.get(UNCHANGED_NS).copied().unwrap_or(0))
+}
+
+pub(crate) fn set_unchanged_ns(status: &mut Status, time_ns: u64) {
+    status.counters.insert(UNCHANGED_NS.to_owned(), time_ns);
+}
+
 pub(crate) fn set_congested_ns(status: &mut Status, time_ns: u64) {
     if time_ns > 0 {
         status.counters.insert(CONGESTED_NS.to_owned(), time_ns);

@@ -74,7 +74,7 @@ pub fn serve<P: Protocol>(
         let (records, now) = (decode::<P>(records)?, config.oscillator.read(clock::now()));
         let replica = Replica::recover(config.seat(), options, application, now, records.into_iter(), last);
         let inputs = Vec::with_capacity(BURST_INPUTS_MAX);
-        Ok(Box::new(Typed { replica, tamper, inputs, is_counted: model::is_counted() }))
+        Ok(Box::new(Typed { replica, tamper, recorded_at: None, inputs, is_counted: model::is_counted() }))
     });
     serve_any(config, P::EVERY_REPLICA_ANSWERS, &check_journal, recover, Box::new(takes))
 }

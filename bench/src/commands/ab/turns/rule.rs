@@ -10,7 +10,7 @@ use qlab_report::internal::{Table, Turn, TurnFigure, ratio_of_turns};
 use qlab_report::layout::{number, word};
 use qlab_report::ratios::Metric;
 use qlab_report::statistics::{Estimate, percent};
-use qlab_report::{Cell, Verdict};
+use qlab_report::{Cell, Reason, Verdict};
 use serde::Serialize;
 use serde_json::json;
 
@@ -133,6 +133,14 @@ impl Row {
         }
     }
 
+    /// A version that is not steady in most rounds.
+    fn unsteady_version(&self) -> Option<&'static str> {
+        NAMES.into_iter().find(|name| {
+            let own = self.cells().filter(|(version, _)| version == name);
+            2 * own.filter(|(_, cell)| cell.reasons.contains(&Reason::NotSteady)).count() > self.rounds.len()
+        })
+    }
+
     /// New against old; `None` if a round lacks the figure.
     fn change(&self, figure: TurnFigure, confidence: f64) -> Option<Estimate> {
         let counted = |pair: &Pair| {
@@ -210,7 +218,14 @@ impl<'a> Judgement<'a> {
             let own = &FIGURES[usize::from(is_open)..];
             match row.flaw() {
                 Some((answer, reason)) => answers.push((answer, format!("{}: {reason}.", row.name()))),
-                None => wanted.extend(own.iter().map(|figure| (row, *figure, own.len()))),
+                None => {
+                    wanted.extend(own.iter().map(|figure| (row, *figure, own.len())));
+                    // Turns may flatter a version, so its figures can only show that the new one is slower.
+                    answers.extend(row.unsteady_version().map(|version| {
+                        let reason = "does not sustain what it shows in turns: compare without --turns";
+                        (Answer::CannotTell, format!("{}: the {version} version {reason}.", row.name()))
+                    }));
+                }
             }
         }
         for &(row, (metric, figure), in_row) in &wanted {
