@@ -33,14 +33,14 @@ use qlab_loadgen::run::{Moment, Outcome};
 use qlab_products::client::Failure;
 use qlab_products::contact::Contact;
 use qlab_products::product::Member;
-use qlab_report::internal::Noise;
+use qlab_report::internal::{Noise, Probed};
 use qlab_report::{Interference, Machine};
 use qlab_timed::effort::Effort;
 use qlab_timed::packed::Chunk;
 use qlab_timed::path::{Exchange, Responder};
 use serde::{Deserialize, Serialize};
 
-use self::generator::Load;
+use self::generator::{Load, LoadFailure};
 use self::paths::{Destination, Path};
 use self::steward::Call;
 use crate::common::calibration::Calibration;
@@ -50,7 +50,7 @@ use crate::common::ports::{self, Ports};
 use crate::common::resources::Resources;
 use crate::common::usage::Usage;
 use crate::common::work::WorkDir;
-use crate::common::{code, machine};
+use crate::common::{code, conditions, machine};
 
 /// Interval at which the laboratory sends [`Order::Continue`].
 pub const CONTINUE_INTERVAL: Duration = Duration::from_millis(500);
@@ -131,6 +131,8 @@ pub enum Order {
     },
     /// Report what has disturbed the host machine since the last such order.
     Witness,
+    /// Report the share of the processor time that a hypervisor withholds from a fixed probe.
+    ProbeSteal,
     /// Keep the processors busy with this many threads until the replicas are stopped.
     Spin {
         /// The number of threads, which replaces the last one.
@@ -281,6 +283,8 @@ pub enum Report {
     Effort(Effort),
     /// Answers [`Order::Witness`].
     Witnessed(Option<Noise>),
+    /// Answers [`Order::ProbeSteal`].
+    Stolen(f64),
     /// Answers [`Order::Turn`].
     Took(Box<Taken>),
     /// Answers [`Order::Logs`], for each replica that has written any.
@@ -324,8 +328,8 @@ pub enum Report {
     Sightings(String),
     /// The load has ended, and its whole history was reported.
     LoadEnded {
-        /// The results without the history, or the error message.
-        outcome: Result<Box<Outcome>, String>,
+        /// The results without the history, or why there are none.
+        outcome: Result<Box<Outcome>, LoadFailure>,
         /// The number of reports with operations or sightings.
         parts: usize,
     },
@@ -349,6 +353,8 @@ pub struct Readiness {
     pub probe_port: u16,
     /// Properties of the host machine.
     pub machine: Machine,
+    /// What probes have found there.
+    pub probed: Probed,
     /// Memory and disk for replicas.
     pub resources: Resources,
     /// The products that are installed.
@@ -377,6 +383,7 @@ pub fn serve(AgentArgs { data, cores, address, listen, ports, commit }: &AgentAr
         work: std::path::absolute(work.path())?,
         probe_port,
         machine: machine::machine(work.path()),
+        probed: conditions::probe(work.path()),
         resources: Resources::here(work.path()),
         products: installed_products(),
     };

@@ -84,6 +84,8 @@ pub struct Measurement {
     pub(crate) memory_peaks: Vec<(Duration, u64)>,
     /// What the kernels of the host machines did to the window.
     pub interference: Interference,
+    /// The share that hypervisors withheld from a fixed probe afterwards; `None` if there was no reason for one.
+    pub(crate) probed_stolen_share: Option<f64>,
     /// Where the time of the requests went; `None` if the replicas are not the laboratory's own, or if there is no load.
     pub explained: Option<Explained>,
     /// Some of the operations of the window.
@@ -224,6 +226,7 @@ fn carry_out(
         evidence::require_order(point, recorders.zip(clock_errors_ns.iter().copied()), &mut judgement);
     }
     remarks.extend(failures(point, &outcome, &window));
+    remarks.extend(window.disagreement().map(|it| it.remark()));
     // An observed measurement makes no row, and so needs no traces.
     let is_traced = point.has_load() && point.system.capabilities().instructions && !is_observed;
     // A violation gets its row even if a host machine is lost now.
@@ -231,6 +234,9 @@ fn carry_out(
     let traces = is_traced.then(|| cluster.traces()).filter(|it| it.is_ok() || !is_violated).transpose()?;
     let clocks = &condition_watch.clocks;
     let readings = clocks.read().or_else(|error| is_violated.then(|| clocks.first()).ok_or(error))?;
+    let needs_probe = window.is_continuous() && !is_violated && !trial.interrupt.is_requested();
+    let probed_stolen_share =
+        if needs_probe { condition_watch.probe_steal(trial, at_generators)? } else { None };
     let conditions = condition_watch.finish(at_generators, readings);
     let needs_leaders =
         trial.model.is_some() && !point.rotates_leader() || point.groups > 1 && point.has_lasting_leaders();
@@ -259,6 +265,7 @@ fn carry_out(
         window,
         memory_peaks,
         interference: conditions.interference,
+        probed_stolen_share,
         strikes,
         leaders,
         judgement,

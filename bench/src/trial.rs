@@ -98,9 +98,11 @@ impl Trial<'_> {
         there.chain(here).flatten().any(|granted| granted < SOCKET_BUFFER_BYTES as u64)
     }
 
-    fn used_hosts(&self) -> impl Iterator<Item = &Agent> {
-        let places = self.replica_places().into_iter().chain(self.point.generator_places.iter().copied());
-        places.map(|place| &*self.hosts[place])
+    /// The host machines of its replicas and load generators, each once.
+    pub(crate) fn used_hosts(&self) -> impl Iterator<Item = &Agent> {
+        let mut places = self.replica_places();
+        places.extend(&self.point.generator_places);
+        places.into_iter().map(|place| &*self.hosts[place])
     }
 
     /// Whether the plan asks for the load `saturate`. The point has a closed loop instead, once that is found.

@@ -17,7 +17,7 @@ use super::{CONTINUE_INTERVAL, LINGER_MAX, Order, Report};
 use crate::common::calibration::{Calibration, Parts};
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::witness::Witness;
-use crate::common::{doctor, ports, work};
+use crate::common::{doctor, ports, processors, work};
 
 /// Carries out orders until there are no more, and then ends what still runs.
 pub(super) fn serve(number: usize, work: &Path, listen: IpAddr, orders: &mpsc::Receiver<Order>) {
@@ -112,6 +112,7 @@ impl Berth {
                 self.report(Report::Witnessed(witness.noise()?));
                 self.witness = Some(witness);
             }
+            Order::ProbeSteal => self.report(Report::Stolen(processors::probe_stolen_share())),
             Order::Load(load) => self.generator = Some(Generator::start(*load, self.reports.clone())),
             Order::BeginLoad { at_ns } => self.generator.iter().for_each(|generator| generator.begin(at_ns)),
             Order::Turn(offer) => self.generator.iter().for_each(|generator| generator.take_turn(offer)),

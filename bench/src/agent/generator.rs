@@ -351,6 +351,15 @@ pub struct Generator {
     stop: Interrupt,
 }
 
+/// Why a load on another host machine has no results.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum LoadFailure {
+    /// It was stopped before it began, which may follow from the failure of another one.
+    Stopped,
+    /// The error message.
+    Error(String),
+}
+
 impl Generator {
     /// Starts a load. A load that several generators share waits for [`begin`](Self::begin).
     pub fn start(mut load: Load, reports: Sender<Report>) -> Self {
@@ -378,7 +387,10 @@ impl Generator {
                     send(Report::Sightings(packed::pack_sightings(&sightings)));
                 }
             }
-            let outcome = outcome.map(Box::new).map_err(|error| format!("{error:#}"));
+            let outcome = outcome.map(Box::new).map_err(|error| match error.downcast_ref() {
+                Some(qlab_loadgen::run::RunError::Stopped) => LoadFailure::Stopped,
+                _ => LoadFailure::Error(format!("{error:#}")),
+            });
             let _ = reports.send(Report::LoadEnded { outcome, parts });
         });
         Self { begin, settled, turns: Some(turns), stop }

@@ -153,6 +153,7 @@ impl Processes {
             | Order::Load(_)
             | Order::BeginLoad { .. }
             | Order::Witness
+            | Order::ProbeSteal
             | Order::Turn(_)
             | Order::EndTurns
             | Order::Settled

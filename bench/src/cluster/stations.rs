@@ -304,6 +304,7 @@ impl Stations {
             | Report::Transferred(_)
             | Report::Moment { .. }
             | Report::Witnessed(_)
+            | Report::Stolen(_)
             | Report::Took(_)
             | Report::Operations(_)
             | Report::LoadEnded { .. } => {}

@@ -1,14 +1,18 @@
 //! Processor time, as used by this program with its replicas, or by anything else.
 
-use std::{collections::BTreeMap, fs};
+use std::{collections::BTreeMap, fs, time::Duration};
 
 use rustix::process::getpid;
 
+use crate::common::clock::Stopwatch;
 use crate::common::cores::Cores;
 use crate::common::machine::CpuTicks;
 
 /// Share of the host machine's processor time used by other programs above which it counts as busy.
 pub const FOREIGN_SHARE_MAX: f64 = 0.05;
+
+/// Length of the probe of a hypervisor. The kernel counts in ticks of 10 ms.
+const PROBE_TIME: Duration = Duration::from_millis(250);
 
 /// Ticks that may be counted as foreign by mistake, because the times of processes are rounded.
 const ROUNDING_TICKS: u64 = 10;
@@ -85,6 +89,20 @@ impl ProcessorTime {
         let (now, before) = (self.others.as_ref()?, start.others.as_ref()?);
         Some(now.iter().map(|(id, ticks)| ticks.saturating_sub(*before.get(id).unwrap_or(&0))).sum())
     }
+}
+
+/// The share of the processor time that a hypervisor withholds while all allowed processors only compute. A load
+/// that often sleeps and syncs makes it withhold more, and that is no fault of the machine.
+pub(crate) fn probe_stolen_share() -> f64 {
+    let allowed = Cores::allowed();
+    let read = || CpuTicks::of_processors(&fs::read_to_string("/proc/stat").ok()?, &allowed);
+    let (start, since) = (read(), Stopwatch::start());
+    std::thread::scope(|scope| {
+        for _ in 0..allowed.len() {
+            scope.spawn(|| while since.elapsed() < PROBE_TIME {});
+        }
+    });
+    read().zip(start).and_then(|(now, start)| now.steal_fraction_since(start)).unwrap_or(0.0)
 }
 
 /// Processor time of a process, from its `stat`.

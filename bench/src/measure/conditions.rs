@@ -6,9 +6,12 @@ use qlab_os::model::{self, SeatUsage, Usage};
 use qlab_report::Interference;
 use qlab_timed::offsets::Offsets;
 
+use crate::agent::{Order, Report};
 use crate::cluster::Cluster;
 use crate::common::interference::KernelCounters;
+use crate::common::processors::{FOREIGN_SHARE_MAX, probe_stolen_share};
 use crate::hosts::clock::{Clocks, Readings};
+use crate::hosts::{Agent, Dialogue};
 use crate::trial::Trial;
 
 /// Watches the host machines of a measurement.
@@ -69,6 +72,26 @@ impl ConditionWatch {
             .unwrap_or_default();
         self.interference = here.and(cluster.interference()?);
         Ok(())
+    }
+
+    /// Probes the hypervisors of all host machines, if stolen time would otherwise mark a continuous window. Returns the highest share.
+    pub(super) fn probe_steal(
+        &self,
+        trial: &Trial<'_>,
+        at_generators: Interference,
+    ) -> anyhow::Result<Option<f64>> {
+        let Interference { foreign_share, stolen_share, .. } = self.interference.and(at_generators);
+        if foreign_share <= Some(FOREIGN_SHARE_MAX) || stolen_share <= Some(0.0) {
+            return Ok(None);
+        }
+        let hosts = Vec::from_iter(trial.used_hosts().map(Agent::dialogue));
+        let mut highest = if self.is_used_here { probe_stolen_share() } else { 0.0 };
+        for report in Dialogue::ask_all(hosts.iter().map(|host| (host, Order::ProbeSteal)))? {
+            if let Report::Stolen(share) = report {
+                highest = highest.max(share);
+            }
+        }
+        Ok(Some(highest))
     }
 
     /// `at_generators` is the interference on other host machines of the load generators.

@@ -87,6 +87,7 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         outstanding,
         ops_per_datagram: ops_per_datagram(measured),
         busiest: busiest::of(trial, measured),
+        probed_stolen_share: measured.probed_stolen_share,
         congested_share: busiest::congested_share(trial, measured),
         group_leaders: measured
             .leaders

@@ -5,14 +5,14 @@
 //! unavailable system.
 //!
 //! In turns, a busy or drifting machine meets all rows alike, and widens the intervals of their ratios. There, a row is steady unless it
-//! falls behind an open loop in most turns. Late requests and silences of disturbed cycles stay in its figures, and give it no mark.
+//! falls behind an open loop in most turns, or a continuous window contradicts its turns. Late requests and silences of disturbed cycles stay in its figures, and give it no mark.
 
 use std::time::Duration;
 
 use qlab_loadgen::internal::Silence;
 use qlab_loadgen::recorder::{Recorder, Slice};
 use qlab_report::capacity::GOODPUT_MIN;
-use qlab_report::internal::Turn;
+use qlab_report::internal::{Turn, noise_share};
 use qlab_report::numbers::nanoseconds;
 use qlab_report::quantiles::samples;
 use qlab_report::{Cell, FaultEffect, Reason, Validity, Verdict};
@@ -94,7 +94,8 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
         (answered < SAMPLES_MIN, Reason::LowSamples),
         (
             facts.measured.window.is_continuous()
-                && facts.measured.interference.foreign_share.is_some_and(|share| share > FOREIGN_SHARE_MAX)
+                && noise_share(&facts.measured.interference, facts.measured.probed_stolen_share)
+                    > Some(FOREIGN_SHARE_MAX)
                 || facts.overflows_small_buffers(),
             Reason::MachineBusy,
         ),
@@ -117,6 +118,16 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
         false => Validity::Suspect,
     };
     (validity, reasons)
+}
+
+/// Marks a row whose turns a continuous window has contradicted, in its own round or in the first.
+pub(crate) fn mark_unsteady(cell: &mut Cell) {
+    if !cell.reasons.contains(&Reason::NotSteady) {
+        cell.reasons.push(Reason::NotSteady);
+    }
+    if cell.validity == Validity::Valid {
+        cell.validity = Validity::Suspect;
+    }
 }
 
 /// Whether the time until a write is visible grows, or would grow without the pauses between turns.
@@ -249,9 +260,10 @@ impl Facts<'_> {
                 share * (slice.completed + IN_PROGRESS_MAX) as f64 >= GOODPUT_MIN * slice.offered as f64
             };
             let slices = self.recorder().slices();
+            let window = &self.measured.window;
             return !self.is_open_loop
-                || 2 * self.measured.window.counted_turns().zip(slices).filter(keeps_up).count()
-                    >= slices.len();
+                || 2 * window.counted_turns().zip(slices).filter(keeps_up).count() >= slices.len()
+                    && !window.has_growing_queue();
         }
         let (completed, offered) = if self.faults.is_empty() {
             let total = self.recorder().total();
@@ -344,6 +356,7 @@ mod tests {
             outcome: Outcome { verified: true, ..Outcome::empty(recorder) },
             explained: None,
             interference: Default::default(),
+            probed_stolen_share: None,
             strikes: strike_late_ns.map(strike).into_iter().collect(),
             judgement: Judgement {
                 witness: None,
@@ -385,6 +398,18 @@ mod tests {
             validity(&Facts { has_small_buffers, ..facts(&measured) }).1.contains(&Reason::MachineBusy)
         };
         assert_eq!([is_doubted(true, 1), is_doubted(true, 0), is_doubted(false, 1)], [true, false, false]);
+    }
+
+    #[test]
+    fn stolen_time_is_a_doubt_only_if_a_fixed_probe_loses_it_too() {
+        let is_doubted = |foreign, stolen, probed_stolen_share| {
+            let mut measured = Measurement { probed_stolen_share, ..measured(&[(200, 200); 6], None) };
+            (measured.interference.foreign_share, measured.interference.stolen_share) =
+                (Some(foreign), Some(stolen));
+            reasons(&measured).contains(&Reason::MachineBusy)
+        };
+        assert!(!is_doubted(0.1, 0.08, Some(0.02)));
+        assert!(is_doubted(0.1, 0.08, Some(0.06)) && is_doubted(0.14, 0.08, Some(0.0)));
     }
 
     /// Six slices with answers, then six without.

@@ -7,6 +7,8 @@ use std::time::Duration;
 use anyhow::Context;
 use qlab_loadgen::recorder::Recorder;
 use qlab_loadgen::window::Window;
+use qlab_report::Verdict;
+use qlab_report::numbers::nanoseconds;
 
 use super::cycles::Dealer;
 use super::job::{Job, Measured, Row};
@@ -17,6 +19,7 @@ use super::{Setting, preview, simulated};
 use crate::cluster::borrowed;
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::interrupt::Interrupt;
+use crate::common::sentinel::Sentinel;
 use crate::hosts::Agent;
 use crate::measure::live::Live;
 use crate::measure::{self, Measurement, load};
@@ -26,6 +29,9 @@ use crate::trial::Trial;
 
 /// Longest time for which a pause ignores an interrupt.
 const INTERRUPT_CHECK: Duration = Duration::from_millis(50);
+
+/// How often a window is measured again because this program stood still.
+const SUSPENDED_REPEATS: u32 = 2;
 
 /// Starts a new cluster for each job.
 pub(super) struct Clusters<'a> {
@@ -118,10 +124,26 @@ impl Measurer for Clusters<'_> {
         if let Some(warning) = load::warning(point, &spec) {
             results.remark(warning);
         }
-        let started = self.elapsed();
-        let live = Live::new(&results.progress, &step, self.is_live, point.generators);
-        let measurement = measure::measure(&trial, &spec, live).with_context(|| step.clone())?;
-        Ok(self.conclude(&trial, measurement, started))
+        // A cluster that already runs gets no load twice, and virtual time knows no suspension.
+        let mut repeats = if point.running.is_none() { SUSPENDED_REPEATS } else { 0 };
+        loop {
+            let (started, sentinel) =
+                (self.elapsed(), self.model.is_none().then(Sentinel::start).transpose()?);
+            let live = Live::new(&results.progress, &step, self.is_live, point.generators);
+            let measured = measure::measure(&trial, &spec, live).with_context(|| step.clone());
+            let is_violated = measured.as_ref().is_ok_and(|it| it.judgement.verdict == Verdict::Violated);
+            if let Some(time) = sentinel.and_then(|sentinel| sentinel.standstill()) {
+                let suspended =
+                    format!("{step}: qlab stood still for {}", nanoseconds(time.as_nanos() as f64));
+                if repeats > 0 && !is_violated && !self.interrupt.is_requested() {
+                    results.remark(format!("{suspended}, so the measurement is repeated"));
+                    repeats -= 1;
+                    continue;
+                }
+                results.remark(format!("{suspended}, which the row may show as an outage"));
+            }
+            return Ok(self.conclude(&trial, measured?, started));
+        }
     }
 
     fn interleaved(

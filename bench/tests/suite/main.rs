@@ -38,6 +38,7 @@ mod schedules;
 mod sessions;
 mod sites;
 mod stack;
+mod stalls;
 mod stored;
 mod stored_sessions;
 mod sweeps;

@@ -3,14 +3,22 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::Cell;
+use crate::format::extras::Extras;
 use crate::format::origin::Origin;
+use crate::{Cell, Interference};
 
 /// Share of the processor time above which other programs and a hypervisor disturb an undivided window. It is twice the limit of a cycle,
-/// because a hypervisor can withhold over 5 % for the wake-ups and syncs of a heavy open loop itself.
+/// because runs before format 12 have no probe, and so include the steal that their own load caused.
 const WINDOW_FOREIGN_SHARE_MAX: f64 = 0.1;
 /// A run is rejected if more than one of so many of its periods was disturbed.
 const PERIODS_PER_DISTURBED_MIN: usize = 10;
+
+/// The share of the processor time that other programs and a hypervisor took from a window. Stolen time counts only as far as a
+/// fixed probe has lost it too, because the wake-ups and syncs of a load also make a hypervisor withhold time.
+pub fn noise_share(interference: &Interference, probed_stolen_share: Option<f64>) -> Option<f64> {
+    let stolen = interference.stolen_share.unwrap_or(0.0);
+    Some(interference.foreign_share? - probed_stolen_share.map_or(0.0, |probed| (stolen - probed).max(0.0)))
+}
 
 /// What the witness saw of a run. A *period* is a cycle of turns that was not replaced, or an undivided window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +37,8 @@ impl Disturbance {
         let cycles = BTreeMap::from_iter(kept.map(|turn| (turn.cycle, turn.noise.is_some())));
         let windows = cells.iter().filter(|cell| !cell.is_in_turns());
         let windows =
-            windows.filter_map(|it| Some(it.interference.foreign_share? > WINDOW_FOREIGN_SHARE_MAX));
+            windows.filter_map(|it| noise_share(&it.interference, Extras::of(it).probed_stolen_share));
+        let windows = windows.map(|share| share > WINDOW_FOREIGN_SHARE_MAX);
         let periods = Vec::from_iter(cycles.into_values().chain(windows));
         let is_real = Origin::of(cells) == Origin::Measured && !cells.iter().all(Cell::is_simulated);
         Self {
@@ -60,7 +69,7 @@ impl fmt::Display for Disturbance {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::internal::{Extras, Noise, Turn};
+    use crate::internal::{Noise, Turn};
     use crate::testing::cell;
 
     fn window(foreign_share: f64) -> Cell {

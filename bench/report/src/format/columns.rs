@@ -304,6 +304,7 @@ mod tests {
             outstanding: Some(1),
             ops_per_datagram: Some(1.5),
             congested_share: Some(0.5),
+            probed_stolen_share: Some(0.5),
             busiest: crate::format::groups::Busiest { group: Some(0.5), ..Default::default() },
             group_leaders: vec![Some(0), None],
             ..Extras::default()

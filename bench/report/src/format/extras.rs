@@ -30,6 +30,7 @@ const PER_DATAGRAM: &str = "(ops_per_datagram)";
 const BUSIEST: &str = "(busiest)";
 const GROUP_LEADERS: &str = "(group_leaders)";
 const CONGESTED: &str = "(congested_share)";
+const PROBED_STOLEN: &str = "(probed_stolen_share)";
 
 /// What rows have gained since format 7.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -69,6 +70,9 @@ pub struct Extras {
     /// The highest share of the window in which a process had a full congestion window.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub congested_share: Option<f64>,
+    /// The share that a hypervisor withheld from a fixed probe after a window with much stolen time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub probed_stolen_share: Option<f64>,
     /// `None` if the row was measured.
     #[serde(skip)]
     pub prediction: Option<Prediction>,
@@ -120,6 +124,7 @@ impl Extras {
             outstanding: cell.switches.get(OUTSTANDING).and_then(|it| it.parse().ok()),
             ops_per_datagram: cell.switches.get(PER_DATAGRAM).and_then(|it| it.parse().ok()),
             congested_share: json_in(cell, CONGESTED),
+            probed_stolen_share: json_in(cell, PROBED_STOLEN),
             ..serde_json::from_value(groups.into()).unwrap_or_default()
         }
     }
@@ -150,6 +155,7 @@ impl Extras {
             (BY_SITE, (!self.by_site.is_empty()).then(|| serde_json::to_string(&self.by_site))),
             (OUTSTANDING, self.outstanding.map(|it| serde_json::to_string(&it))),
             (PER_DATAGRAM, self.ops_per_datagram.map(|it| serde_json::to_string(&it))),
+            (PROBED_STOLEN, self.probed_stolen_share.map(|it| serde_json::to_string(&it))),
             (CONGESTED, self.congested_share.map(|it| serde_json::to_string(&it))),
             (
                 BUSIEST,
@@ -175,7 +181,13 @@ impl Extras {
         let numbers = Map::from_iter(
             FAMILIES
                 .iter()
-                .chain(&["outstanding", "ops_per_datagram", "busiest", "congested_share"])
+                .chain(&[
+                    "outstanding",
+                    "ops_per_datagram",
+                    "busiest",
+                    "congested_share",
+                    "probed_stolen_share",
+                ])
                 .filter_map(|group| fields.remove_entry(*group)),
         );
         let text = |name: &str| fields.get(name).and_then(Value::as_str);
@@ -235,8 +247,18 @@ impl Cell {
     /// The switches that are parameters of the row.
     pub(crate) fn plain_switches(&self) -> BTreeMap<String, String> {
         let plain = self.switches.iter().filter(|(key, _)| {
-            ![PREDICTED, BY_SITE, TURNS, OUTSTANDING, PER_DATAGRAM, BUSIEST, GROUP_LEADERS, CONGESTED]
-                .contains(&&key[..])
+            ![
+                PREDICTED,
+                BY_SITE,
+                TURNS,
+                OUTSTANDING,
+                PER_DATAGRAM,
+                BUSIEST,
+                GROUP_LEADERS,
+                CONGESTED,
+                PROBED_STOLEN,
+            ]
+            .contains(&&key[..])
         });
         plain.map(|(key, value)| (key.clone(), value.clone())).collect()
     }

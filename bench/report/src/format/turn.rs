@@ -39,14 +39,20 @@ pub enum Noise {
     Hypervisor,
     /// The disk was slow while no cluster used it.
     Disk,
+    /// The laboratory stood still.
+    Suspension,
+    /// A quota of processor time stopped the processes.
+    Quota,
 }
 
 impl Noise {
     /// In the order of their declaration, each with its words in a sentence.
-    pub(crate) const ALL: [(Self, &str); 3] = [
+    pub(crate) const ALL: [(Self, &str); 5] = [
         (Self::Programs, "other programs"),
         (Self::Hypervisor, "the hypervisor"),
         (Self::Disk, "a slow disk"),
+        (Self::Suspension, "a suspension of qlab"),
+        (Self::Quota, "a quota of processor time"),
     ];
 }
 

@@ -37,14 +37,15 @@ pub enum Reason {
     LateSend,
     /// The answers in the first and the last third of the window differ by more than 20 %, beyond any difference of the operations due.
     /// Or an open loop got fewer answers than 98 % of the operations due, of which three may be in progress. Or its median response
-    /// time more than doubled from the first third to the last, and grew by more than 20 ms.
+    /// time more than doubled from the first third to the last, and grew by more than 20 ms. In turns, an open loop fell behind or its queue
+    /// grew in most of them, or a continuous window has contradicted them.
     NotSteady,
     /// More than 0.1 % of the operations were refused, never sent or given up.
     Errors,
     /// Fewer than 1,000 of the requests that were due in the window were answered: too few for a p99.
     LowSamples,
     /// Other programs and the hypervisor took more than 5 % of the time of the processors that the run may use, on any host machine.
-    /// The kernel threads that write the replicas' data count as other programs. Or, without faults, a kernel that limits socket buffers to
+    /// Stolen time counts only as far as a fixed probe has lost it too. The kernel threads that write the replicas' data count as other programs. Or, without faults, a kernel that limits socket buffers to
     /// less than the transport asks for has dropped datagrams.
     MachineBusy,
     /// The clocks of several host machines are uncertain by more than a tenth of the median latency. In studies, it is a tenth of the

@@ -29,10 +29,11 @@ pub(crate) const BUSIEST_LINK: Metric = stored("busiest_link_share", Number, "th
 pub(crate) const BUSIEST_SENDER: Metric = stored("busiest_sent_bytes_per_s", PerSecond, "bytes of the messages that the busiest replica sent, in all its groups").at(&["busiest", "sent_bytes_per_s"]).shown("sent\nbytes/s");
 pub(crate) const GROUP_LEADERS: Metric = stored("group_leaders", Text, "a JSON array with the replica that leads each group at the end, or `null`; empty with one group. Tables show how many groups each replica leads").shown("groups led\nat the end");
 pub(crate) const CONGESTED: Metric = stored("congested_share", Share, "the part of the window in which a connection had a full congestion window, of the replica or load generator with the highest; only of load generators if a replica was killed or the voters changed, and empty for products and programs").shown("congestion\nwindow full");
+const PROBED_STOLEN: Metric = stored("probed_stolen_share", Share, "processor time that a hypervisor withheld from a fixed probe after the window, on the worst host machine; empty unless `stolen_share` would otherwise mark the row");
 
 /// The columns of format 7, from `PREDICTED` on those of format 8, from `OUTSTANDING` on those of
-/// format 10, from `BUSIEST_GROUP` on those of format 11, and `CONGESTED` of format 12.
-pub(crate) const ADDED: &[Metric] = &[READ, WRITE, SYNC_MEAN, SYNC_P99, SYNCING, COMMIT_MEAN, COMMIT_P99, SERVER_CPU, LEADER_CHANGES, PREDICTED, CLUSTER, BOTTLENECK, USE, BY_SITE, OUTSTANDING, TURNS_KEPT, TURNS_REPLACED, TURNS_LENGTH, PER_DATAGRAM, BUSIEST_GROUP, BUSIEST_PROCESS, BUSIEST_MACHINE, BUSIEST_JOURNAL, BUSIEST_LINK, BUSIEST_SENDER, GROUP_LEADERS, CONGESTED];
+/// format 10, from `BUSIEST_GROUP` on those of format 11, and from `CONGESTED` on those of format 12.
+pub(crate) const ADDED: &[Metric] = &[READ, WRITE, SYNC_MEAN, SYNC_P99, SYNCING, COMMIT_MEAN, COMMIT_P99, SERVER_CPU, LEADER_CHANGES, PREDICTED, CLUSTER, BOTTLENECK, USE, BY_SITE, OUTSTANDING, TURNS_KEPT, TURNS_REPLACED, TURNS_LENGTH, PER_DATAGRAM, BUSIEST_GROUP, BUSIEST_PROCESS, BUSIEST_MACHINE, BUSIEST_JOURNAL, BUSIEST_LINK, BUSIEST_SENDER, GROUP_LEADERS, CONGESTED, PROBED_STOLEN];
 
 pub(crate) const READ_P50: Metric = READ.part("p50", "read\np50");
 pub(crate) const READ_P99: Metric = READ.part("p99", "read\np99");
