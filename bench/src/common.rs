@@ -5,11 +5,12 @@
 //! | [`clock`] | the one reader of monotonic time |
 //! | [`code`], [`machine`] | facts about program and hardware that every result records |
 //! | [`doctor`] | whether this host machine is suitable for measurements, and what to change |
+//! | `conditions` | the quick probes before every run |
 //! | `calibration` | what its kernel and its disk take, for predictions |
 //! | [`cgroups`] | the limits that control groups set |
 //! | [`cores`] | the processors that a host machine's programs may use |
 //! | [`processors`], [`interference`] | processor time of this program and of others, and what else a kernel does to a measurement |
-//! | [`witness`] | whether this host machine was disturbed, whatever system ran on it |
+//! | [`witness`], `sentinel` | whether this host machine was disturbed, whatever system ran on it; whether this program stood still |
 //! | [`resources`] | the memory and the disk that a measurement may use |
 //! | [`work`], [`folder`] | the temporary folder of replicas, and its removal |
 //! | [`files`] | how plans, matrices and hosts files are found and read |
@@ -25,6 +26,7 @@ pub(crate) mod calibration;
 pub mod cgroups;
 pub mod child;
 pub mod code;
+pub(crate) mod conditions;
 pub mod console;
 pub mod doctor;
 pub mod exit;
@@ -40,6 +42,7 @@ pub mod machine;
 pub mod ports;
 pub mod processors;
 pub mod resources;
+pub(crate) mod sentinel;
 pub mod usage;
 pub mod witness;
 pub mod work;

@@ -16,6 +16,7 @@
 //! | `rest` | the pause between a heavy measurement and one of latency |
 //! | [`simulated`] | gossip among simulated nodes |
 //! | `results`, `manifest`, `checkpoint` | the run's folder; its first content; what a run needs to continue |
+//! | `programs` | the files of a user's nodes |
 //! | `ending` | the exit code, and the last sentences |
 //! | `logs` | the logs of a program's nodes, where a verdict does not hold |
 //! | [`remarks`] | remarks on limits that change figures |
@@ -30,6 +31,7 @@ mod logs;
 pub(crate) mod manifest;
 mod measurer;
 pub mod preview;
+mod programs;
 pub mod remarks;
 pub mod resources;
 pub(crate) mod rest;
@@ -48,7 +50,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::anyhow;
-use qlab_report::internal::Network;
+use qlab_report::internal::{Conditions, Network};
 use qlab_report::{Cell, Health, Status};
 
 use self::checkpoint::Resumed;
@@ -130,10 +132,13 @@ pub(crate) fn run(
         console::note(format!("this takes {about} {}", preview::in_words(plan.duration())));
     }
     let health = HealthProbe::start();
+    let conditions =
+        if model.is_none() { manifest::conditions(plan, hosts, work.path()) } else { Conditions::default() };
     let mut results = match resumed {
         Some(resumed) => Results::resume(plan, resumed, setting)?,
         None => {
-            Results::begin(plan, model.as_ref(), manifest(plan, hosts, work.path(), health.read()), setting)?
+            let manifest = manifest(plan, hosts, work.path(), health.read());
+            Results::begin(plan, model.as_ref(), manifest, &conditions, setting)?
         }
     };
     if cfg!(debug_assertions) {
@@ -148,7 +153,7 @@ pub(crate) fn run(
     let (outcome, precision) = if setting.follows {
         (clusters.follow(plan, &mut results), None)
     } else {
-        for remark in remarks::of_run(plan, hosts, work.path(), model.as_ref()) {
+        for remark in remarks::of_run(plan, hosts, work.path(), &conditions, model.as_ref()) {
             results.remark(remark);
         }
         let mut runner = Runner::new(plan, &mut clusters, &mut results, interrupt);

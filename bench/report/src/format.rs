@@ -6,6 +6,7 @@ pub(crate) mod campaign;
 pub(crate) mod cell;
 pub mod clock;
 pub mod columns;
+pub(crate) mod conditions;
 pub(crate) mod congestion;
 pub(crate) mod course;
 mod earlier_faults;

@@ -2,13 +2,14 @@
 
 pub use crate::analysis::{
     comparison::{of_stored as compare_stored, within},
-    disturbance::Disturbance,
+    disturbance::{Disturbance, noise_share},
     interval::{TurnFigure, paired_turns, ratio_of_turns},
     quantity::{Better, Quantity, Round},
     selection::select,
 };
 pub use crate::format::{
     by_site::{AtSite, SiteLoss},
+    conditions::{Conditions, Probed, SYNC_NS_MIN},
     congestion::{CONGESTION, limiting_share},
     extras::{Extras, Server},
     faults::has_struck,

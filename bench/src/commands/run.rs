@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use clap::parser::ValueSource;
 use clap::{CommandFactory, Parser};
 use qlab_report::page::PAGE_FILE;
@@ -23,8 +23,8 @@ use crate::run::preview::{self, Preview};
 use crate::run::{self, Setting, Summary, ending::Ending};
 
 /// The flags beside `--resume` that leave the rest of the first command as it was.
-const NOT_OF_PLAN: [&str; 9] =
-    ["resume", "hosts", "launcher", "ports", "wait_for_hosts", "live", "open", "json", "dry_run"];
+const NOT_OF_PLAN: [&str; 10] =
+    ["resume", "out", "hosts", "launcher", "ports", "wait_for_hosts", "live", "open", "json", "dry_run"];
 
 /// What a command asks for.
 struct Request {
@@ -82,9 +82,16 @@ fn resumed(verb: Option<Verb>, flags: &MeasurementArgs, dir: &Path) -> anyhow::R
     if let Some(Verb::Predict(_)) = first {
         predict::tune_allocator();
     }
-    let mut request = if describes_plan() {
+    let typed = typed_flags();
+    let mut request = if typed.iter().any(|id| !NOT_OF_PLAN.contains(&&id[..])) {
         Request::of(verb)?
     } else {
+        ensure!(
+            !typed.iter().any(|id| id == "out")
+                || flags.out.canonicalize().ok() == resumed.out().canonicalize().ok(),
+            "--out: the run continues in {}: leave the flag out",
+            resumed.out().display()
+        );
         // The paths of this command must keep their meaning.
         let is_file = |hosts: &&String| Path::new(hosts).is_file();
         let file = flags.hosts.as_ref().filter(is_file).map(std::path::absolute).transpose()?;
@@ -106,15 +113,14 @@ fn resumed(verb: Option<Verb>, flags: &MeasurementArgs, dir: &Path) -> anyhow::R
     Ok((request, resumed))
 }
 
-/// Whether the command line has further arguments than [`NOT_OF_PLAN`].
-fn describes_plan() -> bool {
+/// The ids of the arguments on the command line.
+fn typed_flags() -> Vec<String> {
     let mut command = Cli::command();
     let matches = command.get_matches_mut();
-    let Some((name, typed)) = matches.subcommand() else { return false };
+    let Some((name, typed)) = matches.subcommand() else { return Vec::new() };
     let known = command.find_subcommand(name).into_iter().flat_map(|verb| verb.get_arguments());
-    let mut of_plan =
-        known.map(|it| it.get_id().as_str()).filter(|id| *id != "help" && !NOT_OF_PLAN.contains(id));
-    of_plan.any(|id| typed.value_source(id) == Some(ValueSource::CommandLine))
+    let ids = known.map(|it| it.get_id().as_str()).filter(|id| *id != "help");
+    ids.filter(|id| typed.value_source(id) == Some(ValueSource::CommandLine)).map(str::to_owned).collect()
 }
 
 impl Request {

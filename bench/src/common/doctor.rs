@@ -7,6 +7,7 @@ use std::path::Path;
 
 use qlab_report::{
     Machine, Quantiles,
+    internal::SYNC_NS_MIN,
     layout::{Entry, Layout, word},
     numbers::{bytes, nanoseconds},
 };
@@ -20,8 +21,6 @@ use crate::common::processors::{FOREIGN_SHARE_MAX, ProcessorTime};
 
 /// With fewer processors, replicas and load generator wait for each other.
 const CPUS_MIN: u32 = 4;
-/// An fdatasync faster than this did not reach a disk.
-const SYNC_NS_MIN: u64 = 15_000;
 /// An fdatasync whose 99th percentile is slower than this dominates the latency of every protocol.
 const SYNC_P99_NS_MAX: u64 = 10_000_000;
 /// Timer lag above this is visible in open-loop latencies.

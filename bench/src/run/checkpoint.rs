@@ -9,6 +9,7 @@ use qlab_report::internal::{Hardware, Origin, Unfinished};
 use qlab_report::run_dir::PLAN_FILE;
 use serde::{Deserialize, Serialize};
 
+use super::programs;
 use crate::common::calibration::Calibration;
 use crate::model::Model;
 use crate::plan::{Plan, Spent};
@@ -21,6 +22,8 @@ pub(super) const CLUSTER_FILE: &str = "cluster.toml";
 pub(crate) struct Start {
     /// The hash of the program.
     build: String,
+    /// See [`programs::hashes`].
+    programs: BTreeMap<String, String>,
     /// Its arguments.
     pub(crate) arguments: Vec<String>,
     /// The folder to which their paths refer.
@@ -39,6 +42,8 @@ pub(super) struct Carried {
     pub(super) saturating: BTreeMap<usize, u32>,
     /// The steps in which a cluster that already runs has lost its leader or a replica, or has raised an alarm.
     pub(super) harmed: BTreeSet<String>,
+    /// The places of the points whose turns a continuous window has contradicted.
+    pub(super) unsustained: BTreeSet<usize>,
 }
 
 /// The state in a checkpoint.
@@ -59,10 +64,10 @@ pub(crate) struct Resumed {
 }
 
 impl Start {
-    pub(super) fn of_this_program(calibration: Option<Calibration>) -> anyhow::Result<Self> {
+    pub(super) fn of_this_program(plan: &Plan, calibration: Option<Calibration>) -> anyhow::Result<Self> {
         let arguments = std::env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned()).collect();
         let dir = std::env::current_dir().unwrap_or_default().to_string_lossy().into_owned().into();
-        Ok(Self { build: build()?, arguments, dir, calibration })
+        Ok(Self { build: build()?, programs: programs::hashes(plan), arguments, dir, calibration })
     }
 }
 
@@ -94,7 +99,7 @@ impl Resumed {
         runs.unwrap_or(self.run.dir()).with_file_name("")
     }
 
-    /// Fails unless it has this plan, and is predicted with this model or not at all.
+    /// Fails unless it has this plan with the same programs, and is predicted with this model or not at all.
     pub(crate) fn check_plan(&self, plan: &Plan, model: Option<&Model>) -> anyhow::Result<()> {
         let has =
             |file, text: &str| std::fs::read_to_string(self.run.dir().join(file)).is_ok_and(|it| it == text);
@@ -104,6 +109,14 @@ impl Resumed {
             ensure!(
                 is_same,
                 "{} has another {file} than these flags and files give now: restore them, or start the run again",
+                self.run.dir().display()
+            );
+        }
+        let now = programs::hashes(plan);
+        for (word, hash) in &self.start().programs {
+            ensure!(
+                now.get(word) == Some(hash),
+                "{word} has changed since {} began: restore it, or start the run again",
                 self.run.dir().display()
             );
         }

@@ -3,11 +3,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use qlab_report::internal::Conditions;
 use qlab_report::manifest::{FORMAT, Host};
 use qlab_report::{Design, EchoCosts, Health, Manifest, Status, utc};
 
 use crate::common::clock::milliseconds;
-use crate::common::{code, echo, machine};
+use crate::common::{code, conditions, echo, machine};
 use crate::hosts::Agent;
 use crate::plan::{CONTROLLER, Plan, Point};
 
@@ -45,6 +46,14 @@ pub(crate) fn machines(plan: &Plan, hosts: &[Arc<Agent>], work: &Path) -> Manife
     let here = Host { name: CONTROLLER.into(), machine: machine.clone() };
     let is_used_here = !hosts.is_empty() && plan.loads_from_here();
     Manifest { machine, hosts: others.chain(is_used_here.then_some(here)).collect(), ..Manifest::default() }
+}
+
+/// What probes find on the host machines of a plan. Journals on this one are under `work`.
+pub(super) fn conditions(plan: &Plan, hosts: &[Arc<Agent>], work: &Path) -> Conditions {
+    let others = hosts.iter().map(|agent| (agent.name.clone(), agent.ready.probed.clone()));
+    let is_used_here = hosts.is_empty() || plan.loads_from_here();
+    let here = is_used_here.then(|| (CONTROLLER.to_owned(), conditions::probe(work)));
+    Conditions { hosts: others.chain(here).collect() }
 }
 
 /// The arguments of this program, as a command with which a shell repeats the run.

@@ -15,7 +15,7 @@ use crate::agent::installed_products;
 use crate::common::console;
 use crate::hosts::{Agent, Hosts};
 use crate::plan::{Plan, Point};
-use crate::run::resources;
+use crate::run::{programs, resources};
 
 /// A plan, and where it would run.
 #[derive(Clone, Copy, Debug)]
@@ -31,7 +31,7 @@ pub struct Preview<'a> {
 }
 
 impl Preview<'_> {
-    /// Checks that the results could be written, and that this host machine has room for the replicas that it would run.
+    /// Checks that the results could be written, and that this host machine has the programs and the room for the replicas that it would run.
     pub fn check(&self) -> anyhow::Result<()> {
         let out = std::path::absolute(self.out)?;
         let existing = out.ancestors().find(|dir| dir.exists()).context("the root folder does not exist")?;
@@ -39,6 +39,7 @@ impl Preview<'_> {
         ensure!(existing.is_dir(), "{}: {} is not a folder", refusal(), existing.display());
         access(existing, Access::WRITE_OK | Access::EXEC_OK).with_context(refusal)?;
         if self.hosts.is_none() {
+            programs::check(self.plan)?;
             resources::check(self.plan, &[], existing, self.cluster.is_some())
         } else {
             Ok(())

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use qlab_report::internal::{Extras, limiting_share};
+use qlab_report::internal::{Conditions, Extras, Probed, limiting_share};
 use qlab_report::numbers::{bytes, nanoseconds};
 use qlab_report::objective::Objective;
 use qlab_report::{Cell, Durability, Health, Limits, Machine, Reason};
@@ -15,7 +15,7 @@ use crate::cluster::Seen;
 use crate::common::{machine::machine, processors::FOREIGN_SHARE_MAX};
 use crate::hosts::Agent;
 use crate::model::Model;
-use crate::plan::{Plan, Point};
+use crate::plan::{CONTROLLER, Plan, Point};
 
 /// File systems whose syncs reach no disk.
 const IN_MEMORY: [&str; 2] = ["tmpfs", "ramfs"];
@@ -25,11 +25,24 @@ const STREAM_SHARE_MAX: f64 = 0.7;
 const WITHHELD_SHARE_MAX: f64 = 0.01;
 
 /// Remarks before the first measurement. `work` is the folder of the journals on this host machine.
-pub(super) fn of_run(plan: &Plan, hosts: &[Arc<Agent>], work: &Path, model: Option<&Model>) -> Vec<String> {
+pub(super) fn of_run(
+    plan: &Plan,
+    hosts: &[Arc<Agent>],
+    work: &Path,
+    conditions: &Conditions,
+    model: Option<&Model>,
+) -> Vec<String> {
     let is_used = hosts.is_empty() || plan.loads_from_here();
-    let mut remarks = if is_used { of_machine(&machine(work), plan, hosts.is_empty()) } else { Vec::new() };
+    let here = conditions.hosts.get(CONTROLLER).cloned().unwrap_or_default();
+    let mut remarks =
+        if is_used { of_machine(&machine(work), &here, plan, hosts.is_empty()) } else { Vec::new() };
     for (place, agent) in hosts.iter().enumerate() {
-        let own = of_machine(&agent.ready.machine, plan, !plan.replicas_at(place, hosts.len()).is_empty());
+        let own = of_machine(
+            &agent.ready.machine,
+            &agent.ready.probed,
+            plan,
+            !plan.replicas_at(place, hosts.len()).is_empty(),
+        );
         remarks.extend(own.iter().map(|remark| format!("host machine {}: {remark}", agent.name)));
     }
     let undivided = plan.points.iter().filter(|_| plan.turns.is_some()).filter_map(Point::why_undivided);
@@ -55,7 +68,7 @@ pub(super) fn of_hypervisor(health: &Health) -> Option<String> {
 }
 
 /// Remarks on a host machine. `has_journals` says whether replicas run there.
-pub fn of_machine(machine: &Machine, plan: &Plan, has_journals: bool) -> Vec<String> {
+pub fn of_machine(machine: &Machine, probed: &Probed, plan: &Plan, has_journals: bool) -> Vec<String> {
     let Limits { receive_buffer_bytes, send_buffer_bytes, processors, processor_quota, .. } = &machine.limits;
     let wanted = SOCKET_BUFFER_BYTES as u64;
     let granted =
@@ -68,7 +81,8 @@ pub fn of_machine(machine: &Machine, plan: &Plan, has_journals: bool) -> Vec<Str
     });
     let is_synced_here = |point: &Point| point.durability == Durability::Fdatasync && point.running.is_none();
     let syncs = has_journals && plan.points.iter().any(is_synced_here);
-    let filesystem = (syncs && IN_MEMORY.contains(&&machine.filesystem[..])).then(|| {
+    let skips_syncs = probed.skips_syncs() || IN_MEMORY.contains(&&machine.filesystem[..]);
+    let filesystem = (syncs && skips_syncs).then(|| {
         format!(
             "the journals are on {}, where fdatasync reaches no disk, so writes are faster than durable ones: name a folder on a \
              disk with --out, or as `data` in a hosts file",
@@ -80,7 +94,11 @@ pub fn of_machine(machine: &Machine, plan: &Plan, has_journals: bool) -> Vec<Str
         .map(|allowed| format!("the run may use {} of {} processors", allowed.len(), machine.cores));
     let quota = processor_quota
         .map(|quota| format!("a control group limits the run to the time of {quota} processors"));
-    [buffers, filesystem, processors, quota].into_iter().flatten().collect()
+    let offload = probed.lacks_offload().then(|| {
+        "the kernel offers no UDP offload (GSO and GRO), so throughput falls: use Linux 5.3 or later"
+            .to_owned()
+    });
+    [buffers, filesystem, offload, processors, quota].into_iter().flatten().collect()
 }
 
 /// Remarks on a row. `round_trip` is the longest one between two of its processes.
@@ -143,7 +161,7 @@ mod tests {
         let plan = Draft::one_cell().finish().unwrap();
         let said = |limits, filesystem: &str| {
             let machine = Machine { cores: 64, filesystem: filesystem.into(), limits, ..Machine::default() };
-            of_machine(&machine, &plan, true).join("\n")
+            of_machine(&machine, &Probed::default(), &plan, true).join("\n")
         };
         let buffers = |bytes| Limits {
             receive_buffer_bytes: Some(bytes),
@@ -157,6 +175,22 @@ mod tests {
             Limits { processors: Some(vec![0, 1, 2, 3]), processor_quota: Some(1.5), ..Limits::default() };
         let pinned = said(pinned, "ext4");
         assert!(pinned.contains("4 of 64 processors") && pinned.contains("1.5 processors"), "{pinned}");
+    }
+
+    #[test]
+    fn syncs_that_do_nothing_and_a_missing_offload_have_remarks() {
+        let (plan, overlay) = (
+            Draft::one_cell().finish().unwrap(),
+            Machine { filesystem: "overlay".into(), ..Machine::default() },
+        );
+        let said = |sync_ns, segments| {
+            let probed =
+                Probed { sync_ns: Some(sync_ns), send_segments: Some(segments), ..Probed::default() };
+            of_machine(&overlay, &probed, &plan, true).join("\n")
+        };
+        assert_eq!(said(200_000, 64), "");
+        assert!(said(2_000, 64).contains("on overlay, where fdatasync reaches no disk"));
+        assert!(said(200_000, 1).contains("no UDP offload"));
     }
 
     #[test]

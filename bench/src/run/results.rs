@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use indicatif::ProgressBar;
-use qlab_report::internal::{Extras, Mark, Origin};
+use qlab_report::internal::{Conditions, Extras, Mark, Origin};
 use qlab_report::{Cell, CellKey, Health, Manifest, RunWriter, Status, Verdict};
 
 use super::checkpoint::{CLUSTER_FILE, Carried, Resumed, Start, State};
@@ -15,6 +15,7 @@ use super::{Setting, ending, logs, remarks};
 use crate::cluster::Seen;
 use crate::common::console;
 use crate::measure::saturation::Saturation;
+use crate::measure::validity;
 use crate::model::Model;
 use crate::plan::{MAIN_JOB, Plan};
 use crate::workloads::verdict::{self, Judgement};
@@ -52,10 +53,11 @@ impl<'a> Results<'a> {
         plan: &'a Plan,
         model: Option<&Model>,
         manifest: Manifest,
+        conditions: &Conditions,
         setting: Setting<'_>,
     ) -> anyhow::Result<Self> {
         let origin = model.map_or(Origin::Measured, |it| Origin::Predicted(it.blueprint.name.clone()));
-        let start = Start::of_this_program(model.map(|model| model.calibration.clone()))?;
+        let start = Start::of_this_program(plan, model.map(|model| model.calibration.clone()))?;
         let writer = RunWriter::with_origin(
             &origin,
             setting.network,
@@ -65,8 +67,9 @@ impl<'a> Results<'a> {
             &plan.system_names(),
             &plan.switch_names(),
         )?;
-        if let Some(model) = model {
-            std::fs::write(writer.dir().join(CLUSTER_FILE), model.text())?;
+        match model {
+            Some(model) => std::fs::write(writer.dir().join(CLUSTER_FILE), model.text())?,
+            None => conditions.write(writer.dir())?,
         }
         let (carried, spent) = Default::default();
         Ok(Self::new(plan, writer, State { start, carried, elapsed: Duration::ZERO, spent }, setting))
@@ -135,8 +138,14 @@ impl<'a> Results<'a> {
     }
 
     /// Stores a row. It then fails if a cluster that already runs must get no further load.
-    pub(super) fn add(&mut self, job: &Job, measured: Measured) -> anyhow::Result<Row> {
+    pub(super) fn add(&mut self, job: &Job, mut measured: Measured) -> anyhow::Result<Row> {
         let step = job.step();
+        if measured.is_unsustained {
+            self.carried.unsustained.insert(job.slot.point);
+        }
+        if self.carried.unsustained.contains(&job.slot.point) {
+            validity::mark_unsteady(&mut measured.cell);
+        }
         self.elapsed = measured.ended;
         if measured.has_harmed_cluster() {
             self.carried.harmed.insert(step.clone());

@@ -71,6 +71,8 @@ fn a_prediction_continues_only_with_its_plan_and_its_cluster() {
         resume("").exits(2).says(&format!("another {stored}"));
         fs::write(dir.path().join(name), text).unwrap();
     }
+    resume("--out elsewhere").exits(2).says("--out: the run continues in");
+    resume("--out out --dry-run").exits(0);
     resume("--system pbft").exits(2).says("another plan.toml");
     let checkpoint = run.0.join("resume.json");
     let text = fs::read_to_string(&checkpoint).unwrap();
@@ -79,4 +81,19 @@ fn a_prediction_continues_only_with_its_plan_and_its_cluster() {
     fs::write(&checkpoint, text).unwrap();
     assert_eq!(resumed(&run).len(), 12);
     resume("").exits(2).says("is complete");
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn a_run_of_programs_continues_only_with_the_same_files() {
+    let dir = temp_dir();
+    let (node, text) = (dir.path().join("node.py"), include_str!("../nodes/buffered.py"));
+    fs::write(&node, text).unwrap();
+    let flags = "--workload echo --replicas 1 --load open:100 --warmup 50ms --measure 200ms --repeats 4";
+    let run =
+        interrupted(dir.path(), &format!("run --program 'python3 node.py 0 0' {flags}"), 1, Signal::KILL);
+    fs::write(&node, format!("{text}# changed\n")).unwrap();
+    qlab_in(dir.path(), &format!("run --resume {}", run.0.display())).exits(2).says("node.py has changed");
+    fs::write(&node, text).unwrap();
+    resumed(&run);
 }

@@ -343,3 +343,38 @@ fn journals_in_memory_and_the_limits_of_the_host_machine_are_said_and_stored() {
     assert!(stored.manifest.machine.limits.receive_buffer_bytes > Some(0));
     assert!(stored.cells[0].interference.dropped_datagrams.is_some());
 }
+
+#[test]
+fn a_dry_run_refuses_a_program_that_cannot_be_started() {
+    let dir = temp_dir();
+    let dry_run =
+        |program| crate::qlab_in(dir.path(), &format!("run --program {program} --load open:200 --dry-run"));
+    std::fs::write(dir.path().join("node.py"), "").unwrap();
+    dry_run("./absent.py").exits(1).says("./absent.py does not exist");
+    dry_run("./node.py").exits(1).says("./node.py is not executable");
+    dry_run("'sh node.py'").exits(0);
+}
+
+#[test]
+fn a_plan_that_one_system_spoils_says_how_to_leave_it_out() {
+    let dir = temp_dir();
+    for command in ["run floor --groups 1,4", "run floor --sites virginia+ireland", "predict floor"] {
+        let ended = crate::qlab_in(dir.path(), &format!("{command} --dry-run")).exits(2);
+        let advice = ended.stderr.lines().find_map(|line| line.strip_prefix("to leave out etcd, pass "));
+        crate::qlab_in(dir.path(), &format!("{command} --dry-run {}", advice.unwrap())).exits(0);
+    }
+}
+
+#[test]
+fn the_probes_before_a_run_are_recorded_and_exported() {
+    let dir = temp_dir();
+    let printed = crate::run("--system unreplicated --keys 10 --warmup 0s --measure 100ms", dir.path());
+    let conditions = qlab_report::internal::Conditions::read(crate::run_dir(&printed)).unwrap();
+    let probed = &conditions.hosts["localhost"];
+    assert!(probed.sync_ns > Some(0) && probed.send_segments > Some(0), "{probed:?}");
+    crate::printed_in(dir.path(), &format!("report {} --export paper", crate::run_dir(&printed).display()));
+    let exported = std::fs::read_to_string(dir.path().join("paper/conditions.md")).unwrap();
+    for words in ["debug, rustc ", "syncs of ", probed.c_library.as_ref().unwrap()] {
+        assert!(exported.contains(words), "{exported}");
+    }
+}

@@ -173,7 +173,7 @@ fn a_distribution_that_does_not_act_as_its_name_says_has_a_note() {
         ("zipf:0", "is uniform"),
         ("latest", "writes all keys in turn"),
         ("fresh --read-fraction 1", "reads one absent key"),
-        ("zipfian --program ./node --workload g-set", "the workload has no keys"),
+        ("zipfian --program sh --workload g-set", "the workload has no keys"),
     ] {
         let (_, notes) = previewed(&format!("--key-distribution {flags}"));
         assert!(notes.contains(note) && notes.lines().count() == 1, "{flags}: {notes}");

@@ -58,6 +58,18 @@ pub fn fdatasync_ns(dir: &Path) -> io::Result<Quantiles> {
     })
 }
 
+/// The median of a few such times, on one block.
+pub fn quick_fdatasync_ns(dir: &Path) -> io::Result<u64> {
+    let (file, mut times_ns) = (tempfile::tempfile_in(dir)?, [0; 7]);
+    for time_ns in &mut times_ns {
+        let watch = Stopwatch::start();
+        write_synced(&file, &[0x5A; BLOCK_BYTES], 0)?;
+        *time_ns = watch.elapsed().as_nanos() as u64;
+    }
+    times_ns.sort_unstable();
+    Ok(times_ns[times_ns.len() / 2])
+}
+
 fn write_synced(file: &File, block: &[u8], at: usize) -> io::Result<()> {
     file.write_all_at(block, (at * BLOCK_BYTES) as u64)?;
     file.sync_data()

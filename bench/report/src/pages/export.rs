@@ -12,7 +12,7 @@ use serde_json::json;
 use crate::analysis::selection::Selection;
 use crate::charts::{self, catalogue, sheet::Sheet};
 use crate::format::{
-    files,
+    conditions, files,
     origin::Origin,
     run_dir::{at, compressed, entries_of, file_name},
 };
@@ -112,6 +112,12 @@ fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
         let text = format!("{derived:#}\n");
         add("derived.json".to_owned(), text.into(), |it| it.starts_with(JSON_BEGINNING));
     }
+    let (conditions, remarks) = (conditions::in_words(&selection.run)?, &selection.run.manifest.remarks);
+    let label = origin.label();
+    let lines =
+        label.as_deref().into_iter().chain(conditions.lines()).chain(remarks.iter().map(String::as_str));
+    let text = MARKDOWN_BEGINNING.to_owned() + &String::from_iter(lines.map(|line| format!("- {line}\n")));
+    add("conditions.md".to_owned(), text.into(), |it| it.starts_with(MARKDOWN_BEGINNING));
     let noise = disturbances(cells);
     for (stem, mut layout) in tables {
         if let Some(noise) = &noise {

@@ -27,7 +27,7 @@ use crate::tables::{
     server, sites, usage, what_if,
 };
 use crate::{
-    Machine, Run, RunError, Status,
+    Run, RunError, Status,
     charts::{ChartError, catalogue, sheet::Sheet},
 };
 
@@ -154,12 +154,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
             Some(_) => ("How it was predicted", "was computed on"),
             None => ("How it was measured", "on"),
         };
-        let conditions = format!(
-            "{} {on} {}, {}",
-            manifest.run,
-            manifest.conditions(Machine::details),
-            manifest.code.profile
-        );
+        let conditions = format!("{} {on} {}", manifest.run, crate::format::conditions::in_words(run)?);
         add(heading, format!("<pre>{}</pre>\n{}", Escaped(&manifest.command), paragraph(&conditions)));
     }
     let remarks = [verdicts_in_words(cells), doubts(cells), manifest.remarks.join("\n")];

@@ -127,7 +127,7 @@ impl Script {
         manifest.design.rounds = plan.rounds;
         let mut results = match resumed {
             Some(resumed) => Results::resume(plan, resumed, setting).unwrap(),
-            None => Results::begin(plan, None, manifest, setting).unwrap(),
+            None => Results::begin(plan, None, manifest, &Default::default(), setting).unwrap(),
         };
         results.progress.set_draw_target(indicatif::ProgressDrawTarget::hidden());
         self.now = results.elapsed();
