@@ -68,19 +68,10 @@ fn has_bare_number(line: &TableLine) -> bool {
 
 /// The separator that gives the most times. Names have spaces, so these separate only if nothing else does.
 fn separator(text: &str) -> char {
-    let times =
-        |separator| {
-            let lines = TableLine::split(text, separator).take(FIRST_LINES);
-            lines
-                .map(|line| {
-                    if line.fields.len() > 1 {
-                        line.fields.iter().filter(|it| is_time(it)).count()
-                    } else {
-                        0
-                    }
-                })
-                .sum::<usize>()
-        };
+    let times = |separator| {
+        let lines = TableLine::split(text, separator).take(FIRST_LINES).filter(|line| line.fields.len() > 1);
+        lines.flat_map(|line| line.fields).filter(|field| is_time(field)).count()
+    };
     let counted = TableLine::SEPARATORS.into_iter().rev().map(|separator| (separator, times(separator)));
     counted
         .filter(|(_, times)| *times > 0)
