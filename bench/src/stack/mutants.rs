@@ -8,7 +8,7 @@ use crate::common::interrupt::Interrupt;
 /// Each has its system, its first seed and its law. The search begins at the seed that found the bug
 /// last, and goes on if a change gives that seed another run.
 const MUTANTS: &[(&str, &str, u64, Law)] = &[
-    ("transport: heartbeats wait behind the queue of a full link", "multi-paxos", 185, Law::BoundedRetries),
+    ("transport: heartbeats wait behind the queue of a full link", "raft", 60_561, Law::BoundedRetries),
     ("transport: a partition slows the other links", "raft", 132, Law::HarmlessMinority),
     ("client: a move is for good", "gossip", 95, Law::Recovery),
     ("client: an idle session is kept", "epaxos", 10_226, Law::Recovery),
