@@ -334,11 +334,10 @@ impl Host<'_> {
     fn status(&self) -> Status {
         let (chain, now) = (self.replica.chain(), clock::now());
         census::report(|census| census.reported_backlog += self.replica.backlog() as u64);
-        let mut status = self.counts.clone();
+        let mut status = Status { at_ns: now.0, ..self.counts.clone() };
         let counters = self.replica.describe(self.core_clock.read(now), &mut status);
         let mut status = Status {
             node: self.endpoint.node().0,
-            at_ns: now.0,
             wall_ns: clock::wall().0,
             applied_index: chain.index.0,
             chain: (chain.index > Index::ZERO)

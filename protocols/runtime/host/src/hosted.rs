@@ -52,7 +52,7 @@ pub(crate) trait Hosted {
 pub(crate) struct Typed<P: Protocol, T> {
     pub(crate) replica: Replica<P>,
     pub(crate) tamper: T,
-    /// The time of the last burst with a record; `None` before the first.
+    /// The host's time of the last burst with a record; `None` before the first.
     pub(crate) recorded_at: Option<Time>,
     pub(crate) inputs: Vec<Input<P::Message>>,
     /// Whether it runs in a model that counts work.
@@ -174,7 +174,7 @@ impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
         status.content =
             core.content().map(|it| ContentStatus { ranges: it.ranges, in_transit: it.in_transit });
         if let Some(at) = self.recorded_at.filter(|_| status.content.is_some()) {
-            crate::internal::set_unchanged_ns(status, now.0.saturating_sub(at.0));
+            crate::internal::set_unchanged_ns(status, status.at_ns.saturating_sub(at.0));
         }
         status.leader = core.leader().map(|node| node.0);
         status.members = core.members();

@@ -89,7 +89,6 @@ const UNCHANGED_NS: &str = "(unchanged_ns)";
 
 /// When a replica of an eventually consistent store made its last record, by the clock of its host. Its
 /// content has not changed since. For any other, and without a record, it is the time of the status.
-/// Pauses between turns since then make it later by their length.
 #[must_use]
 pub fn recorded_at_ns(status: &Status) -> u64 {
     status.at_ns.saturating_sub(status.counters.get(UNCHANGED_NS).copied().unwrap_or(0))
