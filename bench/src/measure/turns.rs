@@ -267,7 +267,7 @@ impl Taker<'_, '_> {
             return Ok(true);
         }
         self.turns.is_compared = true;
-        let length = self.trial.measure().clamp(continuous::LENGTH_MIN, continuous::LENGTH_MAX);
+        let length = continuous::length(self.trial.measure(), &turns);
         let offer = Offer { length, overtime: Duration::ZERO, is_warmup: true, ..self.offer };
         for _ in 0..continuous::ATTEMPTS {
             let Some(Pending { turn, glance, .. }) = self.turn(offer)? else { return Ok(false) };

@@ -9,14 +9,22 @@ use qlab_report::internal::Turn;
 use qlab_report::numbers::{count, nanoseconds};
 
 /// The length of that window is the planned one, within these limits.
-pub(crate) const LENGTH_MIN: Duration = Duration::from_secs(2);
-pub(crate) const LENGTH_MAX: Duration = Duration::from_secs(10);
+const LENGTH_MIN: Duration = Duration::from_secs(2);
+const LENGTH_MAX: Duration = Duration::from_secs(10);
 /// A window that disagrees is made again, because the machine may have been slow. The last one counts.
 pub(super) const ATTEMPTS: usize = 2;
 /// The factor by which turns may overstate the throughput of a closed loop.
 const THROUGHPUT_FACTOR_MAX: f64 = 1.3;
 /// The factor by which they may understate the median latency of an open loop whose queue grows.
 const LATENCY_FACTOR_MAX: u64 = 2;
+
+/// The time of the window's load. Work that the system defers has its part of the window, as in the turns. A
+/// longer load could leave it so much that it does not come to rest.
+pub(super) fn length(planned: Duration, turns: &[Turn]) -> Duration {
+    let sum = |of: fn(&Turn) -> u64| turns.iter().map(of).sum::<u64>() as f64;
+    let deferred_share = sum(|turn| turn.deferred_ns) / sum(|turn| turn.length_ns).max(1.0);
+    planned.clamp(LENGTH_MIN, LENGTH_MAX).mul_f64(1.0 - deferred_share)
+}
 
 /// A figure in turns, and in a continuous window.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -67,6 +75,12 @@ mod tests {
 
     fn turn(operations: u64, p50_ms: u64) -> Turn {
         Turn { operations, length_ns: 1_000_000_000, p50_ns: Some(p50_ms * 1_000_000), ..Turn::default() }
+    }
+
+    #[test]
+    fn deferred_work_shortens_the_load() {
+        let of = |deferred_ns| length(Duration::from_secs(4), &[Turn { deferred_ns, ..turn(1, 1) }]);
+        assert_eq!([0, 750_000_000].map(of), [4, 1].map(Duration::from_secs));
     }
 
     #[test]
