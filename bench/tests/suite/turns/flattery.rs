@@ -31,7 +31,7 @@ fn a_buffer_that_drains_in_the_pauses_marks_the_rows_of_all_rounds() {
 #[ignore = "needs Python"]
 fn ab_does_not_pass_a_slower_version_with_a_buffer() {
     let (old, new) = (buffered("4 0"), buffered("5 500"));
-    let flags = "--system maelstrom --turns 50ms --measure 100ms --rounds 3 --load closed:4";
+    let flags = "--system maelstrom --turns 50ms --measure 100ms --rounds 6 --load closed:4";
     let ended = program(&format!("ab {old} {new} {flags} -- --workload echo --replicas 1")).end();
     assert!(matches!(ended.code, Some(1 | 3)), "{ended}");
     ended.prints("the new version does not sustain");
