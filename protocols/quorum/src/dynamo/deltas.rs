@@ -82,7 +82,8 @@ impl Dynamo {
     }
 
     /// A home lacks writes before the delta of this round. All deltas that are under way then fail, and one
-    /// state repairs them all. So a write whose predecessor has had the same report repeats its delta, once.
+    /// state repairs them all. So a write whose predecessor has had the same report repeats its delta, once,
+    /// unless its value was replaced meanwhile.
     pub(super) fn on_gap(&mut self, home: NodeId, round: u64) {
         let delta_of = |round| match self.operations.get(round) {
             Some(Operation { task: Task::Store { delta, .. }, .. }) => delta.as_deref(),
@@ -100,7 +101,9 @@ impl Dynamo {
             delta.gaps.insert(home);
         }
         let Some(entry) = self.store.get(key) else { return };
-        let state = repeated.unwrap_or_else(|| entry.state.clone());
+        let is_held =
+            |delta: &State| delta.dotted().all(|(dot, _)| entry.state.dotted().any(|(held, _)| held == dot));
+        let state = repeated.filter(is_held).unwrap_or_else(|| entry.state.clone());
         let (lsn, step) = (entry.lsn, Step::Store { round, key: key.clone(), state });
         self.send_after(lsn, home, step);
     }

@@ -1,12 +1,12 @@
 //! Writes of a key with many siblings.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use qlab_kernel::{NodeId, NodeSet, Wire};
+use qlab_kernel::{Lsn, NodeId, NodeSet, Outgoing, Wire};
 use qlab_quorum::dynamo::{Config, Message};
 
-use super::{Cluster, NO_CONTEXT, cluster, put, values, write};
+use super::{Cluster, NO_CONTEXT, cluster, put, read, values, write};
 
 const VALUE: &[u8] = &[7; 1000];
 
@@ -54,4 +54,30 @@ fn one_state_closes_the_gap_before_many_deltas() {
     assert_eq!(values(&cluster, 2).len(), 70);
     // One state of 70 values, and each of the 20 deltas twice.
     assert!(sent.get() < 120_000, "{}", sent.get());
+}
+
+#[test]
+fn a_late_report_of_a_gap_gets_no_value_that_was_deleted_meanwhile() {
+    let mut cluster = with_siblings(&Config::default(), 9);
+    cluster.disconnected.insert(NodeId(2));
+    write(&mut cluster, 0, 10, &NO_CONTEXT, VALUE);
+    cluster.disconnected = NodeSet::EMPTY;
+    let reports = Rc::new(RefCell::new(Vec::new()));
+    let delayed = Rc::clone(&reports);
+    cluster.network = Box::new(move |from, to, message| {
+        if from != NodeId(2) {
+            return Some(message);
+        }
+        delayed.borrow_mut().push(Outgoing { to, after: Lsn::ZERO, message });
+        None
+    });
+    (11..=12).for_each(|sequence| _ = write(&mut cluster, 0, sequence, &NO_CONTEXT, VALUE));
+    let (_, reading) = read(&mut cluster, 0, 1);
+    put(&mut cluster, 0, 13, &reading.context, None);
+    cluster.settle();
+
+    let sent = count_bytes(&mut cluster);
+    cluster.members[2].sends.extend(reports.take());
+    cluster.settle();
+    assert!((1..VALUE.len()).contains(&sent.get()), "{}", sent.get());
 }
