@@ -168,6 +168,11 @@ impl Lane {
         waiting.map(|slot| slot.op.started_ns).filter(|at_ns| *at_ns > 0).min().unwrap_or(u64::MAX)
     }
 
+    /// When the oldest unanswered command was first sent; [`u64::MAX`] if there is none.
+    pub(crate) fn first_sent_ns(&self) -> u64 {
+        if self.has_sent() { self.slots[0].op.sent_ns } else { u64::MAX }
+    }
+
     /// Marks every command that awaits an answer to be sent again.
     pub(crate) fn park_all(&mut self) {
         self.park(Sequence(self.base), u32::MAX);

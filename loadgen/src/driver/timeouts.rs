@@ -208,7 +208,7 @@ impl Driver {
     /// When the oldest command of a connection was first sent.
     fn first_sent_ns(&self, link: usize) -> u64 {
         let sessions = self.sessions_of(link).map(|number| &self.sessions[number]);
-        sessions.map(|it| it.writes.since_ns().min(it.reads.since_ns())).min().unwrap_or(u64::MAX)
+        sessions.map(|it| it.writes.first_sent_ns().min(it.reads.first_sent_ns())).min().unwrap_or(u64::MAX)
     }
 
     /// The longest wait leaves time for another attempt before a command is given up.
