@@ -154,7 +154,11 @@ pub(super) fn check_bytes(basis: &Basis<'_>, offer: &Offer, load: &Load) -> Resu
     let copies = replicas * f64::from(1 + point.system.about().quorum_round_trips);
     let by_formula = copies * f64::from(point.values.mean()) + replicas * replicas * PAIR_BYTES;
     let Capacity { unqueued_bytes, unqueued_operations, .. } = basis.capacity;
-    let unqueued = if unqueued_operations >= MIX_OPERATIONS_MIN { unqueued_bytes } else { f64::INFINITY };
+    let mut unqueued = if unqueued_operations >= MIX_OPERATIONS_MIN { unqueued_bytes } else { f64::INFINITY };
+    if point.key_distribution == KeyDistribution::Fresh {
+        // In that short run, reads of new keys may have found nothing. Later ones must return a value.
+        unqueued += point.mix.read_fraction() * f64::from(point.values.mean());
+    }
     let needed = by_formula.min(unqueued) * siblings(point, outstanding(basis, offer));
     // An eventually consistent store still spreads the first write of each key when the load begins.
     let spreading = if point.eventual().is_some() && point.preloads() { f64::from(point.keys) } else { 0.0 };
