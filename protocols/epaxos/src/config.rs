@@ -14,7 +14,7 @@ use crate::record::ITEMS_MAX;
 #[non_exhaustive]
 pub struct Config {
     /// Time after which another replica recovers an instance of a silent replica. Commands with the same keys wait that long. Replicas report
-    /// their progress four times within this time.
+    /// their progress four times within this time, or twice if there are more than five.
     #[serde(rename = "recovery_timeout_ms", deserialize_with = "millis")]
     pub recovery_timeout: Duration,
     /// Instances that a replica may have proposed and not committed, 1 to 4,096. The same limit applies to its rounds of reads. Further

@@ -53,6 +53,7 @@ pub struct EPaxos {
     /// The last answer to each peer's fetches, and when it was sent.
     pub(crate) last_answers: BTreeMap<NodeId, (Start, Time)>,
     pub(crate) next_tick: Time,
+    pub(crate) next_report: Time,
     /// The record for which the messages of the last tick wait.
     pub(crate) tick_record: Lsn,
     pub(crate) outbox: Outbox<Step>,
@@ -166,6 +167,7 @@ impl EPaxos {
             catch_up: None,
             last_answers: BTreeMap::new(),
             next_tick: now,
+            next_report: now,
             tick_record: Lsn::ZERO,
             outbox: Outbox::new(seat.peers()),
             own_steps: VecDeque::new(),

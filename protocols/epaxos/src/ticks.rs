@@ -28,6 +28,9 @@ pub(crate) const TIMEOUT_TICKS: u64 = 4;
 const RETRY_TICKS: u64 = 3;
 /// The most timeouts that earlier ballots add to the wait for a recovery.
 const BACK_OFF_MAX: u64 = 8;
+/// A larger cluster reports its progress in every second tick, because its reports grow with the square of its size. A peer still
+/// gets two within a timeout.
+const SMALL_CLUSTER_MAX: usize = 5;
 
 /// Counts a tick without an answer. Returns whether to ask again.
 pub(crate) const fn is_retry_due(ticks: &mut u64) -> bool {
@@ -85,6 +88,12 @@ impl EPaxos {
     }
 
     fn report_progress(&mut self) {
+        if self.now < self.next_report {
+            return;
+        }
+        if self.seat.members.len() > SMALL_CLUSTER_MAX {
+            self.next_report = self.next_tick + self.next_tick.since(self.now) / 2;
+        }
         for peer in self.peers.iter() {
             let committed = self.instances.committed.clone();
             let discarded = self.instances.floor.discarded.clone();
