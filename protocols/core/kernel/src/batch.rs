@@ -175,6 +175,16 @@ impl Wire for Batch {
     }
 }
 
+/// The commands that the bursts in these bytes announce. Nothing is checked.
+pub(crate) fn announced_commands(mut bytes: &[u8]) -> usize {
+    let mut commands = 0;
+    while let Some((header, rest)) = bytes.split_at_checked(BURST_HEADER_BYTES) {
+        commands += le_u32(header, 24) as usize;
+        bytes = rest.get(le_u32(header, 28) as usize..).unwrap_or_default();
+    }
+    commands
+}
+
 /// Checks the burst at offset `at`. Returns its length in bytes.
 fn check_burst(bytes: &[u8], at: usize) -> Result<usize, BatchError> {
     let rest = &bytes[at..];

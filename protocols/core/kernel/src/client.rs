@@ -74,6 +74,14 @@ pub fn split_request(frame: Bytes) -> Result<(Request, Bytes), WireError> {
     Ok((request, proof))
 }
 
+/// The commands of a request frame, without decoding it. Any other frame has none.
+#[doc(hidden)]
+#[must_use]
+pub fn commands_of_request(frame: &[u8]) -> usize {
+    let [0 | 1, a, b, c, d, rest @ ..] = frame else { return 0 };
+    rest.get(..u32::from_le_bytes([*a, *b, *c, *d]) as usize).map_or(0, crate::batch::announced_commands)
+}
+
 /// One answer, borrowed from its frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Answer<'a> {
@@ -319,6 +327,17 @@ mod tests {
     use super::*;
     use crate::BatchBuilder;
     use proptest::prelude::*;
+
+    #[test]
+    fn the_commands_of_a_request_are_counted_over_its_bursts_but_not_in_its_proof() {
+        let mut batch = BatchBuilder::new();
+        for (session, count) in [(7, 3), (8, 2)] {
+            batch.begin(SessionId(session), Sequence(1), Sequence(1));
+            (0..count).for_each(|_| batch.push_bytes(b"command"));
+        }
+        let frame = [&Request::Read(batch.finish()).to_bytes()[..], &[1; 64]].concat();
+        assert_eq!([&frame[..], &frame[..40], b""].map(commands_of_request), [5, 0, 0]);
+    }
 
     #[test]
     fn answers_of_every_kind_are_decoded_as_encoded() {

@@ -193,12 +193,16 @@ impl BackPressure {
         let command_bytes = (self.requested.bytes() + self.answered.bytes()).clamp(1, self.bytes_max);
         let bytes = self.bytes_max.saturating_sub(backlog * command_bytes).min(core_bytes);
         let bytes = bytes.min(self.burst_bytes_max);
-        let frames = bytes.div_ceil(command_bytes).min(self.requests_max);
-        // Only its size shows how many commands an unread request has. Twice the limit allows for uneven sizes.
-        let commands =
+        // A command of a packed request costs less than a request.
+        let commands_max =
             if self.requests_max < BURST_INPUTS_MAX { 2 * self.requests_max } else { BURST_COMMANDS_MAX };
-        let packed_bytes = commands * self.requested.bytes().max(1);
-        Room { frames, bytes: bytes.min(packed_bytes) }
+        // Openings and subscriptions have no command. After a restart, hundreds of them must not pass for large requests.
+        let commands = bytes.div_ceil(command_bytes).min(commands_max);
+        if commands == 0 {
+            Room::NONE
+        } else {
+            Room { frames: self.requests_max, bytes, commands: Some(commands) }
+        }
     }
 }
 
@@ -241,10 +245,9 @@ mod tests {
     #[test]
     fn short_bursts_take_few_packed_requests() {
         let mut pressure = BackPressure::new(Duration::ZERO);
-        pressure.requested(64, 6400);
-        assert_eq!(pressure.room(0, usize::MAX).bytes, 4 * 6400);
+        assert_eq!(pressure.room(0, usize::MAX).commands, Some(256));
         pressure.requests_max = BURST_INPUTS_MAX;
-        assert_eq!(pressure.room(0, usize::MAX).bytes, 128 * 6400);
+        assert_eq!(pressure.room(0, usize::MAX).commands, Some(8192));
     }
 
     #[test]
@@ -259,13 +262,14 @@ mod tests {
     fn a_long_turn_halves_the_bytes_of_a_burst_and_a_short_one_doubles_them() {
         let mut pressure = BackPressure::new(Duration::ZERO);
         pressure.requested(1, 16 << 10);
-        let frames = [10, 80, 80, 80, 80, 80, 40, 10, 10].map(|turn_ms| {
-            let frames = pressure.room(0, usize::MAX).frames;
-            (0..frames).for_each(|_| pressure.requested(1, 16 << 10));
+        let commands = [10, 80, 80, 80, 80, 80, 40, 10, 10].map(|turn_ms| {
+            let Room { frames, commands, .. } = pressure.room(0, usize::MAX);
+            assert_eq!(frames, 128, "frames without a command are no large requests");
+            (0..commands.unwrap()).for_each(|_| pressure.requested(1, 16 << 10));
             pressure.end_turn(Duration::from_millis(turn_ms));
-            frames
+            commands.unwrap()
         });
-        assert_eq!(frames, [128, 128, 64, 32, 16, 8, 8, 8, 16]);
+        assert_eq!(commands, [128, 128, 64, 32, 16, 8, 8, 8, 16]);
     }
 
     #[test]
@@ -273,7 +277,7 @@ mod tests {
         let mut pressure = BackPressure::new(Duration::ZERO);
         pressure.requested(1, 24);
         (0..100_000).for_each(|_| pressure.answered(Time(1), 10, 10_000));
-        assert_eq!(pressure.room(100, usize::MAX).frames, pressure.requests_max);
+        assert_eq!(pressure.room(100, usize::MAX).commands, Some(2 * pressure.requests_max));
     }
 
     #[test]

@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use bytes::{Buf, Bytes};
 use qlab_kernel::Lane;
+use qlab_kernel::client::commands_of_request;
 use quinn_proto::{Dir, ReadError, ReadableError, SendDatagramError, StreamId, VarInt};
 
 use crate::counters::Refused;
@@ -16,6 +17,7 @@ use crate::queue::{Dropped, FrameSink, Queue, encode_alone};
 use crate::receipts::{Receipts, UnderWay};
 use crate::tls::Plane;
 use crate::tuning::{FRAMES_PER_READ, HANDSHAKE_DEADLINE};
+use crate::unread::Unread;
 
 /// The lanes that are streams, and the byte with which each begins.
 const LANES: [(Lane, &[u8; 1]); 2] = [(Lane::Control, b"c"), (Lane::Bulk, b"b")];
@@ -51,32 +53,35 @@ impl CloseReason {
     }
 }
 
-/// How much may be read. The last frame may exceed the bytes.
+/// How much may be read. The last frame may exceed the bytes and the commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Room {
     /// Frames.
     pub frames: usize,
     /// Their bytes.
     pub bytes: usize,
+    /// The commands in those that are requests; `None` for any number.
+    pub commands: Option<usize>,
 }
 
 impl Room {
     /// Nothing.
-    pub const NONE: Self = Self { frames: 0, bytes: 0 };
+    pub const NONE: Self = Self::for_frames(0);
 
     pub(crate) const fn for_frames(frames: usize) -> Self {
-        Self { frames, bytes: usize::MAX }
+        Self { frames, bytes: usize::MAX, commands: None }
     }
 
     /// Whether another frame may be read.
     #[must_use]
     pub const fn is_open(self) -> bool {
-        self.frames > 0 && self.bytes > 0
+        self.frames > 0 && self.bytes > 0 && !matches!(self.commands, Some(0))
     }
 
-    pub(crate) const fn take(&mut self, frame: &[u8]) {
+    pub(crate) fn take(&mut self, frame: &[u8]) {
         self.frames -= 1;
         self.bytes = self.bytes.saturating_sub(frame.len());
+        self.commands = self.commands.map(|commands| commands.saturating_sub(commands_of_request(frame)));
     }
 }
 
@@ -109,6 +114,7 @@ pub(crate) struct Connection {
     sends_datagrams: bool,
     writers: Vec<Writer>,
     readers: Vec<Reader>,
+    unread: Unread,
 }
 
 /// The frames of a lane that wait to be sent.
@@ -175,6 +181,7 @@ impl Connection {
             sends_datagrams: false,
             writers: Vec::new(),
             readers: Vec::new(),
+            unread: Unread::default(),
         }
     }
 
@@ -258,6 +265,13 @@ impl Connection {
     pub(crate) fn stream_is_readable(&mut self, stream: StreamId) {
         let reader = self.readers.iter_mut().find(|reader| reader.stream == stream);
         reader.into_iter().for_each(|reader| reader.is_readable = true);
+    }
+
+    /// QUIC has taken a datagram of this size. Each side may hold so many bytes of the connection unread.
+    pub(crate) fn note_datagram(&mut self, bytes: usize, window_bytes: u32) {
+        if let (Plane::Client, [reader]) = (self.plane, &self.readers[..]) {
+            self.unread.note_datagram(bytes, &mut self.quic, reader.stream, window_bytes);
+        }
     }
 
     /// Queues a frame and returns its size.
@@ -358,15 +372,23 @@ impl Connection {
             {
                 return Ok(Some((lane, frame)));
             }
+            if let Some(piece) = self.unread.take(&mut self.quic) {
+                reader.decoder.feed(piece);
+                continue;
+            }
             let mut stream = self.quic.recv_stream(reader.stream);
             let mut chunks = match stream.read(true) {
                 Ok(chunks) => chunks,
-                Err(ReadableError::ClosedStream | ReadableError::IllegalOrderedRead) => return Ok(None),
+                Err(ReadableError::ClosedStream) => return Err(Violation::Finished),
+                Err(ReadableError::IllegalOrderedRead) => return Ok(None),
             };
             let mut piece = match chunks.next(usize::MAX) {
                 Ok(Some(chunk)) => chunk.bytes,
                 Ok(None) | Err(ReadError::Reset(_)) => return Err(Violation::Finished),
-                Err(ReadError::Blocked) => return Ok(None),
+                Err(ReadError::Blocked) => {
+                    self.unread.note_drained();
+                    return Ok(None);
+                }
             };
             // The connection is active, so a larger window is announced with the next packet.
             let _ = chunks.finalize();
@@ -403,6 +425,7 @@ impl Connection {
         self.handshake_until = None;
         self.writers = Vec::new();
         self.readers = Vec::new();
+        self.unread = Unread::default();
     }
 }
 

@@ -21,6 +21,7 @@
 //! | [`link`] | emulated delay, jitter, loss, duplication, bandwidth and partitions under QUIC |
 //! | `network` | all connections of a socket, and their timers |
 //! | `connection` | the streams of one connection |
+//! | `unread` | the requests that a replica has not read, beyond those that QUIC can hold |
 //! | `congestion` | the congestion controllers, and the time in which their windows are full |
 //! | `dialer` | keeps up the connection to a replica |
 //! | `udp` | datagrams, many in one system call |
@@ -67,6 +68,7 @@ pub mod socket;
 mod tls;
 mod tuning;
 mod udp;
+mod unread;
 mod waiting;
 
 /// For the laboratory only: any release may change these items.

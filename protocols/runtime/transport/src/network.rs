@@ -33,7 +33,7 @@ use crate::device::Device;
 use crate::link::LinkControl;
 use crate::path_mtus::PathMtus;
 use crate::tuning::{
-    ACCEPTS_PER_TURN, BOUNDED_TURNS_MAX, INITIAL_MTU_BYTES, LINK_RETRY, RECEIVES_PER_TURN, Tuning,
+    ACCEPTS_PER_TURN, BOUNDED_TURNS_MAX, INITIAL_MTU_BYTES, LINK_RETRY, RECEIVES_PER_TURN, Side, Tuning,
     connections_per_turn, transport,
 };
 use crate::udp::{Received, Udp};
@@ -115,7 +115,8 @@ impl Network {
         let udp = Udp::new(socket.bound, socket.tuning.queue_bytes(), admission, link, clock())?;
         // This configuration is replaced for each connection, once its remote address is known.
         let address = udp.device.local_address()?;
-        let transport = || transport((address, INITIAL_MTU_BYTES), false, socket.tuning, &socket.meter);
+        let transport =
+            || transport((address, INITIAL_MTU_BYTES), Side::AcceptingReplica, socket.tuning, &socket.meter);
         let server = crypto.clone().map(|crypto| Arc::new(quic::server_config(crypto, transport())));
         let seed = model::seeded_bytes();
         let quic = quinn_proto::Endpoint::new(config, server, udp.device.can_discover_mtu(), seed);
@@ -156,7 +157,8 @@ impl Network {
         address: SocketAddr,
     ) -> Result<LinkId, ConnectError> {
         let now = clock();
-        config.transport_config(self.transport_to(address));
+        let side = if self.accepts.is_some() { Side::DiallingReplica } else { Side::Client };
+        config.transport_config(self.transport_to(address, side));
         let (handle, connection) = self.quic.connect(now, config, address, quic::SERVER_NAME)?;
         Ok(self.add(handle, connection, now))
     }
@@ -373,8 +375,8 @@ impl Network {
         }
     }
 
-    fn transport_to(&self, remote: SocketAddr) -> Arc<TransportConfig> {
-        transport((remote, self.mtus.of(remote.ip())), self.accepts.is_none(), self.tuning, &self.meter)
+    fn transport_to(&self, remote: SocketAddr, side: Side) -> Arc<TransportConfig> {
+        transport((remote, self.mtus.of(remote.ip())), side, self.tuning, &self.meter)
     }
 
     fn add(&mut self, handle: ConnectionHandle, quic: quinn_proto::Connection, now: Instant) -> LinkId {
@@ -405,6 +407,7 @@ impl Network {
     fn take(&mut self, datagram: Received, now: Instant) {
         let Received { source, destination, ecn, contents } = datagram;
         let ecn = ecn.and_then(|ecn| quinn_proto::EcnCodepoint::from_bits(ecn as u8));
+        let bytes = contents.len();
         self.packet.clear();
         match self.quic.handle(now, source, destination, ecn, contents, &mut self.packet) {
             Some(DatagramEvent::ConnectionEvent(handle, event)) => {
@@ -412,6 +415,7 @@ impl Network {
                     activate(&mut self.active, *link, connection);
                     connection.heard_at = now;
                     connection.quic.handle_event(event);
+                    connection.note_datagram(bytes, self.tuning.connection_window_bytes());
                 }
             }
             Some(DatagramEvent::NewConnection(incoming)) => self.admit(incoming, now),

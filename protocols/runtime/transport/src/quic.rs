@@ -14,7 +14,7 @@ use crate::counters::Refused;
 use crate::tls::{self, Plane, TlsError};
 use crate::tuning::{
     HANDSHAKES_MAX, INCOMING_BUFFER_BYTES, INCOMING_BUFFER_TOTAL_BYTES, INITIAL_MTU_BYTES, JUMBO_MTU_BYTES,
-    Tuning, transport,
+    Side, Tuning, transport,
 };
 use crate::{Identity, ReplicaEntry, Roster};
 
@@ -89,7 +89,7 @@ impl Reference {
         let crypto = tls::serving(replica, &Arc::new(roster.clone()))?;
         let transport = transport(
             (entry.address, INITIAL_MTU_BYTES),
-            false,
+            Side::DiallingReplica,
             Tuning::default(),
             &CongestionMeter::default(),
         );

@@ -86,7 +86,8 @@ const BIDI_STREAMS_MAX: u32 = 1;
 const INITIAL_RTT: Duration = Duration::from_millis(20);
 /// Time without packets after which a connection is closed.
 const IDLE_TIMEOUT_MS: u32 = 10_000;
-/// Time without packets after which a keep-alive is sent: well under a third of the idle timeout.
+/// Time without packets after which the side that has dialled sends a keep-alive: well under a third of the idle timeout. If both
+/// did, a replica that is behind with its acknowledgements would also ping each of its clients, and so stay behind.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// Timeout of a handshake, on either side.
 pub(crate) const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(3);
@@ -174,27 +175,40 @@ impl Tuning {
         self.in_flight_bytes.max(STREAM_WINDOW_BYTES)
     }
 
+    /// What a connection holds unread, at most.
+    pub(crate) fn connection_window_bytes(self) -> u32 {
+        self.stream_window_bytes().saturating_mul(STREAM_WINDOWS_PER_CONNECTION)
+    }
+
     /// Bytes of this socket that may wait for the link. A heartbeat waits for those of all groups.
     pub(crate) fn queue_bytes(self) -> usize {
         (LINK_QUEUE_BYTES / (usize::from(self.other_groups) + 1)).max(SOCKET_QUEUE_BYTES_MIN)
     }
 }
 
-/// The transport parameters for a connection to `remote`, whose path is known to carry `mtu_bytes`. `is_client` says whether this side is no replica.
+/// One end of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Side {
+    Client,
+    DiallingReplica,
+    AcceptingReplica,
+}
+
+/// The transport parameters for a connection to `remote`, whose path is known to carry `mtu_bytes`.
 pub(crate) fn transport(
     (remote, mtu_bytes): (SocketAddr, u16),
-    is_client: bool,
+    side: Side,
     tuning: Tuning,
     meter: &CongestionMeter,
 ) -> Arc<TransportConfig> {
     let is_loopback = remote.ip().to_canonical().is_loopback();
-    let initial_window_bytes = if is_client && !is_loopback {
+    let initial_window_bytes = if side == Side::Client && !is_loopback {
         u64::from(tuning.in_flight_bytes).clamp(CLIENT_WINDOW_BYTES, DISTANT_CLIENT_WINDOW_BYTES)
     } else {
         INITIAL_WINDOW_BYTES
     };
     let mut config = TransportConfig::default();
-    bound_memory(&mut config, tuning.stream_window_bytes());
+    bound_memory(&mut config, tuning);
     config
         .congestion_controller_factory(Arc::new(Factory {
             congestion: tuning.congestion,
@@ -203,7 +217,7 @@ pub(crate) fn transport(
         }))
         .initial_rtt(INITIAL_RTT)
         .max_idle_timeout(Some(IdleTimeout::from(VarInt::from_u32(IDLE_TIMEOUT_MS))))
-        .keep_alive_interval(Some(KEEP_ALIVE));
+        .keep_alive_interval((side != Side::AcceptingReplica).then_some(KEEP_ALIVE));
     if is_loopback {
         config.initial_mtu(LOOPBACK_MTU_BYTES).mtu_discovery_config(None);
     } else {
@@ -221,8 +235,9 @@ fn datagram_bytes_max(packet_bytes: u32) -> u16 {
     packet_bytes.saturating_sub(HEADERS_BYTES).clamp(INITIAL_MTU_BYTES, JUMBO_MTU_BYTES)
 }
 
-fn bound_memory(config: &mut TransportConfig, stream_window_bytes: u32) {
-    let connection_window_bytes = stream_window_bytes.saturating_mul(STREAM_WINDOWS_PER_CONNECTION);
+fn bound_memory(config: &mut TransportConfig, tuning: Tuning) {
+    let (stream_window_bytes, connection_window_bytes) =
+        (tuning.stream_window_bytes(), tuning.connection_window_bytes());
     config
         .stream_receive_window(VarInt::from_u32(stream_window_bytes))
         .receive_window(VarInt::from_u32(connection_window_bytes))

@@ -8,7 +8,7 @@ use quinn_proto::Incoming;
 use super::Network;
 use crate::counters::Refused;
 use crate::quic;
-use crate::tuning::{HANDSHAKES_MAX, UNVALIDATED_HANDSHAKES_MAX};
+use crate::tuning::{HANDSHAKES_MAX, Side, UNVALIDATED_HANDSHAKES_MAX};
 
 impl Network {
     /// Queues a handshake that another node asks for, within limits.
@@ -37,7 +37,7 @@ impl Network {
         let Some(crypto) = self.accepts.clone() else { return self.quic.ignore(incoming) };
         let remote = incoming.remote_address();
         self.packet.clear();
-        let config = Arc::new(quic::server_config(crypto, self.transport_to(remote)));
+        let config = Arc::new(quic::server_config(crypto, self.transport_to(remote, Side::AcceptingReplica)));
         match self.quic.accept(incoming, now, &mut self.packet, Some(config)) {
             Ok((handle, connection)) => _ = self.add(handle, connection, now),
             Err(error) => {

@@ -172,6 +172,27 @@ fn requests_wait_while_the_host_holds_its_clients() {
 }
 
 #[test]
+fn a_held_client_keeps_its_connection_with_thousands_of_long_and_short_datagrams() {
+    let mut cluster = TestCluster::new(1);
+    let mut host = cluster.start(0, Options::default());
+    let (client, link) = cluster.connect(0);
+    host.with(|endpoint| endpoint.hold_clients(true));
+    let frame = |number: usize| vec![number as u8; if number.is_multiple_of(3) { 900 } else { 20 }];
+    for first in (0..3000).step_by(100) {
+        let before = host.with(|endpoint| endpoint.counts()).udp_bytes_in;
+        client.with(move |endpoint| {
+            for number in first..first + 100 {
+                endpoint.send(link, |sink| sink.put(&frame(number))).unwrap();
+                endpoint.flush();
+            }
+        });
+        eventually(|| host.with(|endpoint| endpoint.counts()).udp_bytes_in > before + 30_000);
+    }
+    host.with(|endpoint| endpoint.hold_clients(false));
+    assert!((0..3000).all(|number| host.request().1[..] == frame(number)));
+}
+
+#[test]
 fn one_turn_takes_more_datagrams_than_one_system_call() {
     let mut cluster = TestCluster::new(1);
     let host = cluster.start(0, Options::default());
