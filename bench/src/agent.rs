@@ -7,6 +7,7 @@
 //! Each cluster, load generator and question has a *berth* with a thread of its own, whose number begins its lines. Only the first report,
 //! which says that the agent is ready, has none.
 
+pub(crate) mod barrier;
 mod berth;
 pub(crate) mod copies;
 pub mod generator;
@@ -15,6 +16,7 @@ pub mod paths;
 pub mod processes;
 mod spinning;
 pub mod steward;
+pub(crate) mod turn;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, Write};
@@ -28,7 +30,7 @@ use qlab_host::config::Config;
 use qlab_host::control;
 use qlab_host::internal::Sizing;
 use qlab_loadgen::clock::monotonic_ns;
-use qlab_loadgen::internal::{Offer, Taken};
+use qlab_loadgen::internal::Taken;
 use qlab_loadgen::run::{Moment, Outcome};
 use qlab_products::client::Failure;
 use qlab_products::contact::Contact;
@@ -40,9 +42,13 @@ use qlab_timed::packed::Chunk;
 use qlab_timed::path::{Exchange, Responder};
 use serde::{Deserialize, Serialize};
 
+use self::barrier::{Coordinator, Endpoint, Ticket};
+use self::generator::booking::Booking;
 use self::generator::{Load, LoadFailure};
 use self::paths::{Destination, Path};
+use self::processes::Counters;
 use self::steward::Call;
+use self::turn::{Attended, Duty};
 use crate::common::calibration::Calibration;
 use crate::common::cores::Cores;
 use crate::common::doctor::Diagnosis;
@@ -179,7 +185,9 @@ pub enum Order {
         at_ns: u64,
     },
     /// Offer one turn of the load.
-    Turn(Offer),
+    Turn(Booking),
+    /// Take part in a turn with the replicas. Any further order breaks it off.
+    Attend(Ticket, Duty),
     /// No further turn follows.
     EndTurns,
     /// The replicas have converged: read every key.
@@ -287,6 +295,13 @@ pub enum Report {
     Stolen(f64),
     /// Answers [`Order::Turn`].
     Took(Box<Taken>),
+    /// Answers [`Order::Attend`].
+    Attended {
+        /// The number of the turn.
+        turn: u64,
+        /// `None` if it was broken off.
+        measured: Option<Box<Attended<Vec<Counters>>>>,
+    },
     /// Answers [`Order::Logs`], for each replica that has written any.
     Logs(Vec<(ProcessName, String)>),
     /// Answers [`Order::WatchClocks`] and [`Order::ReadClocks`], for each address.
@@ -351,6 +366,8 @@ pub struct Readiness {
     pub work: PathBuf,
     /// The port that answers probes.
     pub probe_port: u16,
+    /// Where it coordinates turns.
+    pub(crate) coordinator: Coordinator,
     /// Properties of the host machine.
     pub machine: Machine,
     /// What probes have found there.
@@ -382,6 +399,7 @@ pub fn serve(AgentArgs { data, cores, address, listen, ports, commit }: &AgentAr
         listen,
         work: std::path::absolute(work.path())?,
         probe_port,
+        coordinator: Endpoint::own(listen)?.as_coordinator,
         machine: machine::machine(work.path()),
         probed: conditions::probe(work.path()),
         resources: Resources::here(work.path()),

@@ -40,6 +40,7 @@ use self::borrowed::Borrowed;
 use self::disturbance::Disturbance;
 use self::routed::Routed;
 use self::started::Started;
+pub use self::stations::Stations;
 use self::used::Used;
 use crate::agent::generator::Target;
 use crate::agent::{ProcessName, Signal};
@@ -73,7 +74,12 @@ pub trait Cluster {
         anyhow::bail!("the processes of this cluster cannot be watched")
     }
 
-    /// Stops the time of its replicas, if they are the laboratory's own. Nothing may be outstanding.
+    /// The host machines of its replicas, if the laboratory can start them on others.
+    fn stations(&mut self) -> Option<&mut Stations> {
+        None
+    }
+
+    /// Stops the time of its replicas on this host machine, if they are the laboratory's own. Nothing may be outstanding.
     fn stand_still(&mut self) -> anyhow::Result<()> {
         Ok(())
     }

@@ -14,6 +14,7 @@ mod link;
 mod ranges;
 pub mod reach;
 pub(crate) mod survey;
+mod tickets;
 
 use std::collections::HashMap;
 use std::net::Ipv4Addr;
@@ -26,6 +27,7 @@ use anyhow::{Context, bail, ensure};
 pub(crate) use self::agent::Dialogue;
 pub use self::agent::{Agent, Berth};
 use self::launcher::Launcher;
+pub use self::tickets::Tickets;
 use crate::common::console;
 use crate::common::cores::Cores;
 use crate::common::files::is_file;

@@ -67,6 +67,11 @@ impl Trial<'_> {
         (0..self.point.started_replicas() as usize).filter_map(|node| self.place(node)).collect()
     }
 
+    /// The host machine that coordinates turns; `None` if everything runs on this one.
+    pub(crate) fn coordinator(&self) -> Option<&Arc<Agent>> {
+        self.hosts.first()
+    }
+
     /// The longest time of an order and its answer; zero if everything runs on this host machine.
     pub(crate) fn control_round_trip(&self) -> Duration {
         self.used_hosts().map(Agent::round_trip).max().unwrap_or_default()

@@ -3,16 +3,18 @@
 use std::io::Write;
 use std::net::IpAddr;
 use std::path::Path;
-use std::sync::mpsc;
+use std::sync::mpsc::{self, TryRecvError};
 
 use anyhow::{Context, ensure};
 use qlab_timed::path::ClockWatch;
 use qlab_timed::{lines, transfer};
 
+use super::barrier::{Endpoint, Ticket};
 use super::generator::Generator;
 use super::paths::{self, Listening};
 use super::processes::Processes;
 use super::steward::Proxy;
+use super::turn::Duty;
 use super::{CONTINUE_INTERVAL, LINGER_MAX, Order, Report};
 use crate::common::calibration::{Calibration, Parts};
 use crate::common::clock::{Stopwatch, wait};
@@ -21,9 +23,16 @@ use crate::common::{doctor, ports, processors, work};
 
 /// Carries out orders until there are no more, and then ends what still runs.
 pub(super) fn serve(number: usize, work: &Path, listen: IpAddr, orders: &mpsc::Receiver<Order>) {
-    let mut berth = Berth::new(number, work);
-    for order in orders {
-        if let Err(error) = berth.carry_out(order, work, listen) {
+    let (mut berth, mut next) = (Berth::new(number, work), None);
+    while let Some(order) = next.take().or_else(|| orders.recv().ok()) {
+        let outcome = match order {
+            Order::Attend(ticket, duty) => berth.attend(ticket, duty, listen, &mut || {
+                next.is_some()
+                    || orders.try_recv().map(|order| next = Some(order)) != Err(TryRecvError::Empty)
+            }),
+            order => berth.carry_out(order, work, listen),
+        };
+        if let Err(error) = outcome {
             berth.report(Report::Lost { host: String::new(), reason: format!("{error:#}") });
         }
     }
@@ -64,6 +73,18 @@ impl Berth {
 
     fn report(&self, report: Report) {
         let _ = self.reports.send(report);
+    }
+
+    fn attend(
+        &mut self,
+        ticket: Ticket,
+        duty: Duty,
+        listen: IpAddr,
+        is_cancelled: &mut dyn FnMut() -> bool,
+    ) -> anyhow::Result<()> {
+        let measured = self.processes.attend(Endpoint::own(listen)?.join(ticket), duty, is_cancelled)?;
+        self.report(Report::Attended { turn: ticket.turn, measured: measured.map(Box::new) });
+        Ok(())
     }
 
     fn carry_out(&mut self, order: Order, work: &Path, listen: IpAddr) -> anyhow::Result<()> {
@@ -113,9 +134,11 @@ impl Berth {
                 self.witness = Some(witness);
             }
             Order::ProbeSteal => self.report(Report::Stolen(processors::probe_stolen_share())),
-            Order::Load(load) => self.generator = Some(Generator::start(*load, self.reports.clone())),
+            Order::Load(load) => {
+                self.generator = Some(Generator::start(*load, Endpoint::own(listen)?, self.reports.clone()));
+            }
             Order::BeginLoad { at_ns } => self.generator.iter().for_each(|generator| generator.begin(at_ns)),
-            Order::Turn(offer) => self.generator.iter().for_each(|generator| generator.take_turn(offer)),
+            Order::Turn(booking) => self.generator.iter().for_each(|generator| generator.book(booking)),
             Order::EndTurns => self.generator.iter_mut().for_each(Generator::end_turns),
             Order::Settled => self.generator.iter().for_each(Generator::settle),
             Order::EndLoad => self.generator = None,

@@ -1,5 +1,7 @@
 //! A load generator on this host machine: one thread with a runtime of its own.
 
+pub(crate) mod booking;
+
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroU64;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -11,7 +13,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use qlab_host::process::CLIENT_QUEUE_BYTES;
 use qlab_kernel::{NodeId, Request};
-use qlab_loadgen::internal::{Audit, Job, Object, Offer, Portion, Taken, Turns, offer_job};
+use qlab_loadgen::internal::{Audit, Job, Object, Portion, Taken, Turns, offer_job};
 use qlab_loadgen::offer::{self, Connections, Prover};
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
 use qlab_loadgen::targets::Reach;
@@ -30,10 +32,11 @@ use qlab_transport::{
 };
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Runtime;
-use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
+use self::booking::Booking;
 use super::Report;
+use super::barrier::Endpoint;
 use crate::common::interrupt::Interrupt;
 use crate::common::ports;
 use crate::plan::{Failover, Placement};
@@ -347,7 +350,7 @@ fn explained(error: RunError, system: &str, errors: &Errors) -> anyhow::Error {
 pub struct Generator {
     begin: watch::Sender<Option<u64>>,
     settled: watch::Sender<bool>,
-    turns: Option<UnboundedSender<Offer>>,
+    turns: Option<Sender<Booking>>,
     stop: Interrupt,
 }
 
@@ -362,18 +365,22 @@ pub enum LoadFailure {
 
 impl Generator {
     /// Starts a load. A load that several generators share waits for [`begin`](Self::begin).
-    pub fn start(mut load: Load, reports: Sender<Report>) -> Self {
+    pub(super) fn start(mut load: Load, endpoint: Arc<Endpoint>, reports: Sender<Report>) -> Self {
         let (begin, start) = watch::channel(None);
         load.spec.start = (load.spec.share.of > 1).then_some(start);
         let (settled, is_settled) = watch::channel(false);
         load.spec.settled = Some(is_settled);
         let stop = Interrupt::default();
         let stopped = stop.clone();
-        let ((turns, offers), of_turns) = (unbounded_channel(), reports.clone());
-        let report = Box::new(move |taken| _ = of_turns.send(Report::Took(Box::new(taken))));
+        let (of_turns, of_failure) = (reports.clone(), reports.clone());
+        let report = move |taken| _ = of_turns.send(Report::Took(Box::new(taken)));
+        let fail = move |error| {
+            _ = of_failure.send(Report::Lost { host: String::new(), reason: format!("{error:#}") })
+        };
+        let (bookings, turns) = booking::follow(endpoint, stop.clone(), report, fail);
         std::thread::spawn(move || {
             let observe = &mut |moment, now_ns| _ = reports.send(Report::Moment { moment, now_ns });
-            let offer = || load.offer(Turns { offers, report }, observe, pin!(stopped.requested()));
+            let offer = || load.offer(turns, observe, pin!(stopped.requested()));
             let mut outcome =
                 catch_unwind(AssertUnwindSafe(offer)).unwrap_or_else(|_| Err(anyhow!("it panicked")));
             let mut parts = 0;
@@ -393,7 +400,7 @@ impl Generator {
             });
             let _ = reports.send(Report::LoadEnded { outcome, parts });
         });
-        Self { begin, settled, turns: Some(turns), stop }
+        Self { begin, settled, turns: Some(bookings), stop }
     }
 
     /// Says when the load begins, by the clock of this host machine.
@@ -401,9 +408,9 @@ impl Generator {
         let _ = self.begin.send(Some(at_ns));
     }
 
-    /// Begins a turn.
-    pub fn take_turn(&self, offer: Offer) {
-        self.turns.iter().for_each(|turns| _ = turns.send(offer));
+    /// Queues a turn.
+    pub fn book(&self, booking: Booking) {
+        self.turns.iter().for_each(|turns| _ = turns.send(booking));
     }
 
     /// Says that no further turn follows.

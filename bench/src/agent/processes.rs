@@ -4,6 +4,8 @@
 //! reports on its standard output. It ends when these pipes close, so no replica outlives its parent process, however that ends.
 //! The members of a product take no orders, and Linux kills them when their parent ends.
 
+mod attending;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
@@ -13,6 +15,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::Sender;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -21,10 +24,11 @@ use qlab_host::control;
 use qlab_host::internal::Sizing;
 use qlab_products::internal::Care;
 use qlab_products::product::{Member, Site};
-use qlab_timed::effort::EffortMeter;
+use qlab_timed::effort::{Effort, EffortMeter};
 use qlab_transport::Identity;
 use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
 
+pub use self::attending::Counters;
 use super::spinning::Spinning;
 use super::{Order, ProcessName, Report, Signal, Start};
 use crate::common::child;
@@ -48,6 +52,9 @@ const LOG_LINES_SHOWN: usize = 5;
 /// Bytes at the end of a log that are sent to the laboratory after a failure.
 const LOG_BYTES_SENT: u64 = 256 << 10;
 
+/// Where the statuses of replicas go in place of the controller.
+type Diversion = Arc<Mutex<Option<Sender<(ProcessName, control::Status)>>>>;
+
 /// The replicas of one cluster on this host machine. Dropping them kills what still runs.
 pub struct Processes {
     program: PathBuf,
@@ -61,6 +68,9 @@ pub struct Processes {
     ports: Vec<Lease>,
     /// Those that have a log.
     started: BTreeSet<ProcessName>,
+    diversion: Diversion,
+    /// When their clocks were stopped after a turn, by the clock of its coordinator.
+    still_since_ns: Option<u64>,
 }
 
 struct Process {
@@ -87,6 +97,8 @@ impl Processes {
             spinning: Spinning::default(),
             ports: Vec::new(),
             started: BTreeSet::new(),
+            diversion: Diversion::default(),
+            still_since_ns: None,
         }
     }
 
@@ -130,9 +142,7 @@ impl Processes {
                 self.report(Report::Interference(interference.unwrap_or_default()));
             }
             Order::Effort { patience } => {
-                let effort = self
-                    .effort
-                    .read(&Vec::from_iter(self.running.values().map(|process| process.id)), patience);
+                let effort = self.effort(patience);
                 self.report(Report::Effort(effort));
             }
             Order::Spin { threads } => self.spinning = Spinning::start(threads),
@@ -155,6 +165,7 @@ impl Processes {
             | Order::Witness
             | Order::ProbeSteal
             | Order::Turn(_)
+            | Order::Attend(..)
             | Order::EndTurns
             | Order::Settled
             | Order::EndLoad => {}
@@ -164,6 +175,14 @@ impl Processes {
 
     fn report(&self, report: Report) {
         let _ = self.reports.send(report);
+    }
+
+    fn effort(&mut self, patience: Option<Duration>) -> Effort {
+        self.effort.read(&Vec::from_iter(self.running.values().map(|process| process.id)), patience)
+    }
+
+    fn divert_statuses(&self, to: Option<Sender<(ProcessName, control::Status)>>) {
+        *self.diversion.lock().unwrap_or_else(PoisonError::into_inner) = to;
     }
 
     fn lease(&mut self, address: IpAddr) -> anyhow::Result<u16> {
@@ -236,7 +255,9 @@ impl Processes {
         let (orders, id, reports) = (child.stdin.take(), child.id(), self.reports.clone());
         let handle = pidfd_open(Pid::from_child(&child), PidfdFlags::empty())
             .context("cannot watch a replica's process: pidfd_open needs Linux 5.3 or later, and a sandbox must allow it")?;
-        let watcher = std::thread::spawn(move || watch(child, &log_path, (name, incarnation), &reports));
+        let diversion = self.diversion.clone();
+        let watcher =
+            std::thread::spawn(move || watch(child, &log_path, (name, incarnation), &reports, &diversion));
         self.running.insert(name, Process { orders, id, handle, watcher });
         Ok(())
     }
@@ -326,11 +347,19 @@ pub(super) fn write_files(dir: &Path, Start { process, config, key, .. }: &Start
 }
 
 /// Passes the reports of a replica on, and reports its end.
-fn watch(mut child: Child, log: &Path, (process, incarnation): (ProcessName, u32), reports: &Sender<Report>) {
+fn watch(
+    mut child: Child,
+    log: &Path,
+    (process, incarnation): (ProcessName, u32),
+    reports: &Sender<Report>,
+    diversion: &Diversion,
+) {
     let output = child.stdout.take().into_iter().flat_map(|output| BufReader::new(output).lines());
     for line in output.map_while(Result::ok) {
-        if let Some(report) = qlab_timed::lines::report(&line) {
-            let _ = reports.send(Report::Said { process, incarnation, report });
+        let Some(report) = qlab_timed::lines::report(&line) else { continue };
+        match (report, &*diversion.lock().unwrap_or_else(PoisonError::into_inner)) {
+            (control::Report::Status(status), Some(turn)) => _ = turn.send((process, *status)),
+            (report, _) => _ = reports.send(Report::Said { process, incarnation, report }),
         }
     }
     let status = child.wait().map_or_else(|error| error.to_string(), |status| status.to_string());

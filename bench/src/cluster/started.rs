@@ -164,6 +164,10 @@ impl Cluster for Started {
         self.stations.effort(patience)
     }
 
+    fn stations(&mut self) -> Option<&mut Stations> {
+        Some(&mut self.stations)
+    }
+
     fn interference(&mut self) -> anyhow::Result<Interference> {
         self.stations.interference()
     }

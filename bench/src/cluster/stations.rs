@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver};
+use std::task::Poll;
 use std::time::Duration;
 
 use anyhow::{anyhow, bail, ensure};
@@ -13,11 +14,13 @@ use qlab_host::control;
 use qlab_report::Interference;
 use qlab_timed::effort::Effort;
 
+use super::used::Used;
 use crate::agent::modelled::Modelled;
 use crate::agent::processes::{Processes, log_path};
+use crate::agent::turn::{Attended, Duty};
 use crate::agent::{Order, ProcessName, Report, Signal};
 use crate::common::clock::Stopwatch;
-use crate::hosts::{Agent, Berth};
+use crate::hosts::{Agent, Berth, Tickets};
 
 /// Longest time that a replica or a host machine may take to answer.
 pub(super) const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
@@ -27,7 +30,7 @@ const REMOVAL_TIME_MAX: Duration = Duration::from_secs(30);
 const LOGS_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// The host machines, and what they have reported of each replica. Dropping them ends what still runs.
-pub(super) struct Stations {
+pub struct Stations {
     hosts: Vec<Host>,
     /// Group after group, each by the numbers of the replicas. A place here is the *number* of a process.
     pub(super) processes: Vec<Process>,
@@ -226,6 +229,36 @@ impl Stations {
             .fold(Effort::default(), Effort::beside))
     }
 
+    /// Queues a turn on the other host machines. Any further order breaks it off.
+    pub(crate) fn book(&mut self, tickets: &Tickets, duty: Duty) {
+        self.answers.clear();
+        for (number, host) in self.hosts.iter().enumerate() {
+            if let Host::There(agent, berth) = host {
+                berth.carry_out(&Order::Attend(tickets.of_replicas(number, agent), duty));
+            }
+        }
+    }
+
+    /// Waits up to `timeout` for news of that turn. Its result is `None` if it was broken off.
+    pub(crate) fn attended(
+        &mut self,
+        tickets: &Tickets,
+        timeout: Duration,
+    ) -> Poll<Option<Attended<Vec<Used>>>> {
+        let is_own = |it: &Report| matches!(it, Report::Attended { turn, .. } if *turn == tickets.turn);
+        self.answers.retain(is_own);
+        if self.answers.len() < self.hosts.len() {
+            self.receive(timeout);
+            return Poll::Pending;
+        }
+        let mut all = Attended::default();
+        for answer in self.answers.drain(..) {
+            let Report::Attended { measured: Some(measured), .. } = answer else { return Poll::Ready(None) };
+            all.add(*measured);
+        }
+        Poll::Ready(Some(all.map(Used::of_all)))
+    }
+
     /// Ends every replica and removes their folders.
     pub(super) fn stop(mut self) -> anyhow::Result<()> {
         self.order_all(&Order::End)?;
@@ -288,6 +321,7 @@ impl Stations {
             Report::Removed { .. }
             | Report::Interference(_)
             | Report::Effort(_)
+            | Report::Attended { .. }
             | Report::Logs(_)
             | Report::Ports(_)
             | Report::Usage(_) => self.answers.push(report),

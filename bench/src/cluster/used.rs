@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use qlab_host::control::Status;
 use qlab_report::Activity;
 
+use crate::agent::processes::Counters;
 use crate::common::usage::Usage;
 
 /// Resources that one replica has used since its start, for all its groups; `None` if it does not report them.
@@ -57,6 +59,51 @@ pub struct GroupUse {
 }
 
 impl Used {
+    /// That of each replica, in the order of their numbers.
+    pub(super) fn of_all(mut counters: Vec<Counters>) -> Vec<Self> {
+        let name = |it: &Counters| match it {
+            Counters::Replica(name, _) => (name.node, name.group),
+            Counters::Member(node, _) => (*node, 0),
+        };
+        let used = |it: &Counters| match it {
+            Counters::Replica(_, status) => Self::of_status(status),
+            Counters::Member(_, usage) => (*usage).into(),
+        };
+        counters.sort_by_key(name);
+        let replicas = counters.chunk_by(|a, b| name(a).0 == name(b).0);
+        replicas.filter_map(|own| own.iter().map(used).reduce(Self::beside)).collect()
+    }
+
+    /// That of one process.
+    pub(super) fn of_status(status: &Status) -> Self {
+        let (transport, readings) = (&status.transport, &status.readings);
+        Self {
+            cpu_us: status.cpu_us,
+            leads: Some(status.leader == Some(status.node)),
+            syncs: Some(status.journal.syncs),
+            slowest_write_ns: Some(status.journal.commit_ns_max),
+            messages: Some(
+                transport.peer_frames_out + transport.client_frames_in + transport.client_frames_out,
+            ),
+            datagrams: Some(transport.udp_datagrams_in),
+            signatures: readings.signatures,
+            repairs: readings.repairs,
+            decisions: readings.decisions.map(|decisions| decisions.values),
+            round_trips: readings.decisions.map(|decisions| decisions.round_trips),
+            replies: status.replies,
+            memory_peak_bytes: Some(status.memory_peak_kib << 10).filter(|bytes| *bytes > 0),
+            activity: Some(activity(status)),
+            counters: status.counters.clone(),
+            by_group: vec![GroupUse {
+                cpu_us: status.cpu_us,
+                journal_ns: status.journal.commit_ns_total,
+                congested_ns: qlab_host::internal::congested_ns(status),
+            }],
+            sent_bytes: Some(transport.peer_bytes_out + transport.client_bytes_out),
+            bytes: Some(transport.peer_bytes_out + transport.client_bytes_in + transport.client_bytes_out),
+        }
+    }
+
     /// Adds a further group of the same replica.
     #[must_use]
     pub fn beside(self, other: Self) -> Self {
@@ -136,5 +183,23 @@ impl Used {
 impl From<Usage> for Used {
     fn from(Usage { cpu_us, memory_peak_bytes }: Usage) -> Self {
         Self { cpu_us, memory_peak_bytes: Some(memory_peak_bytes), ..Self::default() }
+    }
+}
+
+fn activity(status: &Status) -> Activity {
+    Activity {
+        entries: status.entries,
+        commands: status.commands,
+        queries: status.queries,
+        refused: status.refused,
+        bursts: status.bursts,
+        candidacies: status.candidacies,
+        elected: status.elected,
+        misbehaved: status.misbehaved,
+        snapshots: status.images,
+        journal_commits: status.journal.commits,
+        journal_records: status.journal.records,
+        journal_bytes: status.journal.bytes,
+        journal_ns: status.journal.commit_ns_total,
     }
 }

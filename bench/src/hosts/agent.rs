@@ -10,6 +10,7 @@ use anyhow::{bail, ensure};
 use super::launcher::Launcher;
 use super::link::Link;
 use super::{Host, lock};
+use crate::agent::barrier::Coordinator;
 use crate::agent::{CONTINUE_INTERVAL, LINGER_MAX, Order, Readiness, Report};
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::interrupt::Interrupt;
@@ -92,6 +93,13 @@ impl Agent {
     /// The same for the port that answers probes.
     pub(super) fn probed_from(&self, other: Option<&Self>) -> SocketAddr {
         self.seen_from(other, self.link().ready.probe_port)
+    }
+
+    /// How `other` reaches it as the coordinator of turns.
+    pub(super) fn coordinator_for(&self, other: Option<&Self>) -> Coordinator {
+        let mut coordinator = self.link().ready.coordinator;
+        coordinator.address = self.seen_from(other, coordinator.address.port());
+        coordinator
     }
 
     /// The shortest recent time of an order and its answer.

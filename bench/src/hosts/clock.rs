@@ -89,6 +89,11 @@ impl Clocks {
         place.map_or(0, |place| self.ahead_ns(place))
     }
 
+    /// About the longest time of a datagram between two of the host machines.
+    pub(crate) fn one_way_max(&self) -> Duration {
+        Duration::from_nanos(2 * self.first.values().map(Offsets::error_ns).max().unwrap_or(0))
+    }
+
     /// The results of the first exchanges.
     pub fn first(&self) -> Readings {
         self.first.clone()

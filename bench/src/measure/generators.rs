@@ -8,6 +8,7 @@ mod offering;
 mod remote;
 mod sited;
 
+use std::net::IpAddr;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,6 +51,8 @@ pub struct Generators {
     pub hosts: Vec<Arc<Agent>>,
     /// About how far the clock of each is ahead.
     aheads_ns: Vec<u64>,
+    /// The host machine that coordinates turns; `None` if the replicas run on this one.
+    coordinator: Option<IpAddr>,
     /// Their operations that exist for the verdict.
     pub audit: Audit,
     placement: Option<Placement>,
@@ -82,6 +85,7 @@ impl Generators {
             count: trial.point.generators,
             hosts: trial.generator_hosts(),
             aheads_ns: trial.point.generator_places.iter().map(|place| clocks.ahead_ns(*place)).collect(),
+            coordinator: trial.coordinator().map(|host| host.address),
             audit: trial.point.audit(trial.point.warmup(trial.plan.warmup)),
             placement: trial.point.placement.clone(),
             faults: trial.point.faults.clone(),

@@ -5,11 +5,13 @@
 
 pub(crate) mod continuous;
 mod deferred;
+mod here;
 
 use std::sync::mpsc::{Receiver, Sender};
+use std::task::Poll;
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::{Context, bail, ensure};
 use qlab_loadgen::clock::{monotonic_ns, nanoseconds};
 use qlab_loadgen::internal::{Glance, Joined, Offer, Taken};
 use qlab_loadgen::run::{Moment, Spec};
@@ -18,13 +20,15 @@ use serde::{Deserialize, Serialize};
 
 use self::continuous::Disagreement;
 use self::deferred::Deferred;
-use super::generators::{Generators, Loaded, Offering};
+use self::here::Here;
+use super::generators::{Generators, Loaded, Offering, WATCH_INTERVAL};
 use super::saturation::Saturation;
 use super::watcher::Watcher;
 use super::window::{Turns, Window};
-use crate::cluster::Cluster;
+use crate::agent::turn::{Attended, Duty, REST_TIME_MAX, attend};
 use crate::cluster::used::Used;
-use crate::common::clock::Stopwatch;
+use crate::cluster::{Cluster, Stations};
+use crate::hosts::Tickets;
 use crate::plan::Load;
 use crate::trial::Trial;
 
@@ -41,11 +45,13 @@ const TURN_MEDIANS: u32 = 3;
 /// A step of `saturate` lasts so many median latencies, and at most half a turn.
 const STEP_MEDIANS: u32 = 8;
 const STEP_MIN: Duration = Duration::from_millis(20);
-/// Several generators get the order for a turn so long before it begins, and a round trip earlier.
+/// Several generators begin a turn so long after the replicas are ready, and later by the time that this news travels.
 const NOTICE_MIN: Duration = Duration::from_millis(2);
 /// A turn is made again if its generators begin further apart than its length divided by this, and than a margin.
 const APART_SHARE: u32 = 10;
 const ATTEMPTS_MAX: u32 = 6;
+/// Replicas on other hosts are asked for their observations between cycles, after so much load. They keep several times as many.
+const UNWATCHED_MAX: Duration = Duration::from_secs(10);
 
 /// What a cluster is asked to do. Its load ends when no further call can come.
 #[derive(Clone, Copy, Debug)]
@@ -98,11 +104,12 @@ pub(super) fn interleaved(
     let start_ns = monotonic_ns();
     let mut taker = Taker {
         offering: Offering::start(&cluster.target(), generators, spec, true, trial.interrupt)?,
+        notice: NOTICE_MIN + watcher.clocks().one_way_max(),
         cluster,
         trial,
         watcher,
         deferred: Deferred::of(trial),
-        notice: NOTICE_MIN + trial.control_round_trip(),
+        unwatched: Duration::ZERO,
         offer: Offer {
             at_ns: None,
             length: line.length,
@@ -131,8 +138,10 @@ struct Taker<'a, 'w> {
     /// The length of each measured turn, and the order for it.
     length: Duration,
     offer: Offer,
-    /// The time from an order to its turn, for several generators.
+    /// See [`NOTICE_MIN`].
     notice: Duration,
+    /// The time of all turns since the last [pause for the watcher](Self::watch_pause).
+    unwatched: Duration,
     /// Whether the warm-up is over.
     has_begun: bool,
     /// By generator.
@@ -155,11 +164,11 @@ struct Pending {
 impl Taker<'_, '_> {
     /// Answers calls until there are no more, or until the load has ended.
     fn follow(&mut self, line: Line) -> anyhow::Result<()> {
-        if !self.offering.await_ready(self.cluster, &mut watch(self.watcher))? {
+        if !self.offering.await_ready(self.cluster, &mut watch(self.watcher))?
+            || self.attend(self.deferred.duty(), None)?.is_none()
+        {
             return Ok(());
         }
-        self.deferred.await_rest(self.cluster, self.trial, self.watcher.clocks(), monotonic_ns())?;
-        self.cluster.stand_still()?;
         let (mut reply, mut pending) = (Some(Reply::Ready), None);
         while reply.is_some_and(|reply| line.replies.send(reply).is_ok())
             && let Ok(call) = line.calls.recv()
@@ -172,6 +181,7 @@ impl Taker<'_, '_> {
                 }
                 Call::Close(closing) => {
                     pending.take().into_iter().for_each(|pending| self.close(pending, closing));
+                    self.watch_pause()?;
                     Some(Reply::Ready)
                 }
                 Call::Sustain => self.sustain()?.then_some(Reply::Ready),
@@ -183,12 +193,12 @@ impl Taker<'_, '_> {
     /// Fits the turns to the latency, and returns their length; `None` if the load has ended.
     fn warm_up(&mut self) -> anyhow::Result<Option<Duration>> {
         let (point, planned) = (self.trial.point, self.offer.length);
-        let (mut latencies, since) = (None, Stopwatch::start());
+        let mut latencies = None;
         if point.load == Load::Saturate {
             let Some(median) = self.saturate()? else { return Ok(None) };
             latencies = Some([Duration::ZERO, median]);
         }
-        let left = point.warmup(self.trial.plan.warmup).saturating_sub(since.elapsed());
+        let left = point.warmup(self.trial.plan.warmup).saturating_sub(self.unwatched);
         if latencies.is_none() || !left.is_zero() {
             latencies = self.latencies(left.max(STEP_MIN))?;
         }
@@ -301,21 +311,15 @@ impl Taker<'_, '_> {
     }
 
     fn attempt(&mut self, offer: Offer, notice: Duration) -> anyhow::Result<Option<Pending>> {
-        let late = self.deferred.note_pause(self.cluster.effort(None)?, nanoseconds(self.length));
-        let before = self.cluster.used()?;
-        self.cluster.resume()?;
-        let Some(taken) = self.offering.turn(self.cluster, &mut watch(self.watcher), offer, notice)? else {
+        let Some((attended, taken)) = self.attend(self.deferred.duty(), Some((offer, notice)))? else {
             return Ok(None);
         };
-        let during = self.cluster.effort(None)?;
-        let glance = Glance::of(&taken);
+        let (glance, late) =
+            (Glance::of(&taken), self.deferred.note_pause(attended.pause, nanoseconds(self.length)));
         let aftermath =
-            self.deferred.await_rest(self.cluster, self.trial, self.watcher.clocks(), glance.drained_ns)?;
-        self.cluster.stand_still()?;
-        let after = self.cluster.used()?;
-        self.watcher.watch(self.cluster, None)?;
-        // The answers to the laboratory's own questions are no late work.
-        self.cluster.effort(None)?;
+            self.deferred.aftermath(&attended, self.trial, self.watcher.clocks(), glance.drained_ns);
+        let Attended { during, before, after, .. } = attended;
+        self.unwatched += Duration::from_nanos(glance.length_ns);
 
         let deferred = late.then(aftermath.effort);
         let of_window = |whole: u64| (whole as f64 * glance.share) as u64;
@@ -344,6 +348,76 @@ impl Taker<'_, '_> {
         Ok(Some(Pending { turn, glance, taken, used, converged_after: aftermath.converged_after }))
     }
 
+    /// Gives the replicas a duty, and the generators a load with its notice, if there is one. `None` if the load has ended.
+    fn attend(
+        &mut self,
+        duty: Duty,
+        load: Option<(Offer, Duration)>,
+    ) -> anyhow::Result<Option<(Attended<Vec<Used>>, Vec<Taken>)>> {
+        let mut taken = Some(Vec::new());
+        let attended = if let Some(coordinator) = self.trial.coordinator() {
+            let generators = if load.is_some() { self.joined.len() } else { 0 };
+            let tickets = Tickets::new(coordinator.clone(), self.trial.replica_places().len(), generators);
+            stations(self.cluster)?.book(&tickets, duty);
+            load.into_iter()
+                .for_each(|(offer, notice)| self.offering.order_turn(offer, notice, Some(&tickets)));
+            let attended = self.await_hosts(&tickets, load.is_some())?;
+            if load.is_some() && attended.is_some() {
+                // A question would disturb the turn of another cluster.
+                let watcher = &mut *self.watcher;
+                let watch = &mut |cluster: &mut (dyn Cluster + 'static), moment: Option<_>| {
+                    moment.map_or(Ok(WATCH_INTERVAL), |moment| watcher.watch(cluster, Some(moment)))
+                };
+                taken = self.offering.await_turn(self.cluster, watch)?;
+            }
+            attended
+        } else {
+            let load = &mut |cluster: &mut (dyn Cluster + 'static)| {
+                if let Some((offer, notice)) = load {
+                    self.offering.order_turn(offer, notice, None);
+                    taken = self.offering.await_turn(cluster, &mut watch(self.watcher))?;
+                }
+                Ok(taken.is_some())
+            };
+            attend(&mut Here { cluster: self.cluster, load, interrupt: self.trial.interrupt }, duty)?
+        };
+        ensure!(
+            attended.as_ref().is_none_or(|it| !it.aftermath.goes_on),
+            "{} still works {REST_TIME_MAX:?} after its last answer, and would slow the turns of others: measure it with --turns off",
+            self.trial.point.system
+        );
+        Ok(attended.zip(taken))
+    }
+
+    /// `None` if the turn is broken off, or if it has a load that has ended.
+    fn await_hosts(
+        &mut self,
+        tickets: &Tickets,
+        has_load: bool,
+    ) -> anyhow::Result<Option<Attended<Vec<Used>>>> {
+        loop {
+            let news = stations(self.cluster)?.attended(tickets, WATCH_INTERVAL);
+            self.cluster.expect_alive()?;
+            match news {
+                Poll::Ready(attended) => return Ok(attended),
+                Poll::Pending if has_load && self.offering.has_ended() => return Ok(None),
+                Poll::Pending => {}
+            }
+        }
+    }
+
+    /// Lets the watcher ask replicas on other hosts, which it cannot do during their turns.
+    fn watch_pause(&mut self) -> anyhow::Result<()> {
+        let has_observations = self.trial.coordinator().is_some() && self.trial.point.eventual().is_some();
+        if has_observations && self.unwatched >= UNWATCHED_MAX {
+            self.unwatched = Duration::ZERO;
+            self.watcher.watch(self.cluster, None)?;
+            // The answers are no late work.
+            self.cluster.effort(None)?;
+        }
+        Ok(())
+    }
+
     fn close(&mut self, pending: Pending, Closing { cycle, noise, is_replaced }: Closing) {
         let Pending { turn, glance, taken, mut used, converged_after } = pending;
         self.turns.all.push(Turn { cycle, noise, is_replaced, ..turn });
@@ -366,7 +440,7 @@ impl Taker<'_, '_> {
     }
 
     fn finish(mut self) -> anyhow::Result<(Loaded, Window)> {
-        self.cluster.resume()?;
+        self.attend(Duty::Wake, None)?;
         if self.has_begun {
             self.watcher.watch(self.cluster, Some((Moment::MeasureEnd, monotonic_ns())))?;
         }
@@ -385,6 +459,10 @@ impl Taker<'_, '_> {
         };
         Ok((loaded, window))
     }
+}
+
+fn stations<'a>(cluster: &'a mut (dyn Cluster + 'static)) -> anyhow::Result<&'a mut Stations> {
+    cluster.stations().context("this cluster cannot take turns on other host machines")
 }
 
 fn watch(

@@ -14,8 +14,8 @@ use crate::plan::shuffle;
 
 /// Clusters that are warm and rest, and the witnesses of their host machines.
 pub(crate) trait Table {
-    /// Gives the cluster at this place a turn, and waits until it rests. Returns false if the turns must end.
-    fn turn(&mut self, place: usize) -> anyhow::Result<bool>;
+    /// Gives the clusters at these places a turn each, and waits until the last one rests. Returns false if the turns must end.
+    fn cycle(&mut self, order: &[usize]) -> anyhow::Result<bool>;
 
     /// What has disturbed a host machine since the last call.
     fn noise(&mut self) -> anyhow::Result<Option<Noise>>;
@@ -55,10 +55,8 @@ impl Dealer {
         table.noise()?;
         while counted < wanted {
             shuffle(&mut order, &mut self.chance);
-            for place in &order {
-                if !table.turn(*place)? {
-                    return Ok(false);
-                }
+            if !table.cycle(&order)? {
+                return Ok(false);
             }
             let noise = table.noise()?;
             let is_replaced = noise.is_some() && replaced < (1 + counted / 2).min(wanted / 2);
@@ -85,8 +83,8 @@ mod tests {
     }
 
     impl Table for Scripted {
-        fn turn(&mut self, place: usize) -> anyhow::Result<bool> {
-            self.turns.push(place);
+        fn cycle(&mut self, order: &[usize]) -> anyhow::Result<bool> {
+            self.turns.extend(order);
             Ok(self.turns.len() <= self.turns_max)
         }
 

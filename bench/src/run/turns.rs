@@ -74,6 +74,19 @@ impl<'scope> Seat<'scope> {
     }
 }
 
+/// The replies of these clusters to a call; `None` for one whose load has ended. Other hosts queue the turns themselves, so
+/// they get all calls at once. Otherwise a cluster is called when its reply is asked for.
+fn call_all<'a>(
+    seats: Vec<&'a Seat<'_>>,
+    call: Call,
+    are_queued: bool,
+) -> impl Iterator<Item = Option<Reply>> {
+    if are_queued {
+        seats.iter().for_each(|seat| _ = seat.calls.send(call));
+    }
+    seats.into_iter().map(move |seat| if are_queued { seat.replies.recv().ok() } else { seat.call(call) })
+}
+
 impl Clusters<'_> {
     /// See [`Measurer::interleaved`].
     pub(super) fn measure_in_turns(
@@ -177,20 +190,24 @@ impl Clusters<'_> {
         let any_idles = jobs.iter().any(|job| !job.point.system.capabilities().instructions);
         let idle_time = if any_idles { IDLE_TIME } else { Duration::ZERO };
         wait(idle_time);
-        let mut longer = Vec::new();
-        for seat in seats.iter_mut().filter(|seat| seat.length.is_none()) {
+        let (mut longer, mut lengths) =
+            (Vec::new(), Vec::from_iter(seats.iter().filter_map(|seat| seat.length)));
+        let cold = &seats[lengths.len()..];
+        let mut replies = call_all(Vec::from_iter(cold), Call::WarmUp, !self.hosts.is_empty());
+        for seat in cold {
             results.progress.set_message(format!("warm-up of round {}", seat.step));
-            let Some(Reply::Warm(length)) = seat.call(Call::WarmUp) else { return Ok(false) };
-            seat.length = Some(length);
+            let Some(Some(Reply::Warm(length))) = replies.next() else { return Ok(false) };
+            lengths.push(length);
             longer.extend((length > planned).then_some(jobs[seat.place].point.system));
         }
+        drop(replies);
+        seats.iter_mut().zip(&lengths).for_each(|(seat, length)| seat.length = Some(*length));
         wait(idle_time);
         for system in longer {
             results.remark(format!(
                 "turns of {planned:?} are too short for the latency of {system}, so it gets longer ones"
             ));
         }
-        let lengths = Vec::from_iter(seats.iter().filter_map(|seat| seat.length));
         let is_used_here = self.hosts.is_empty() || plan.loads_from_here();
         let witness = is_used_here.then(|| Witness::begin(self.work)).transpose()?;
         let hosts = self.hosts.iter().map(|agent| agent.dialogue()).collect();
@@ -234,17 +251,19 @@ struct Seated<'a> {
 }
 
 impl Table for Seated<'_> {
-    fn turn(&mut self, place: usize) -> anyhow::Result<bool> {
-        let seat = &self.seats[place];
-        let Some(Reply::Took(Turn { operations, length_ns, p50_ns, .. })) = seat.call(Call::Turn) else {
-            return Ok(false);
-        };
-        let median = p50_ns.map(|ns| format!(", p50 {}", nanoseconds(ns as f64))).unwrap_or_default();
-        let figures = format!("{}/s{median}", count(operations as f64 * 1e9 / length_ns as f64));
-        if self.is_live {
-            self.progress.suspend(|| console::note(format!("{}: {figures}", seat.step)));
-        } else {
-            self.progress.set_message(format!("{figures} in round {}", seat.step));
+    fn cycle(&mut self, order: &[usize]) -> anyhow::Result<bool> {
+        let seats = Vec::from_iter(order.iter().map(|place| &self.seats[*place]));
+        for (seat, reply) in seats.iter().zip(call_all(seats.clone(), Call::Turn, !self.hosts.is_empty())) {
+            let Some(Reply::Took(Turn { operations, length_ns, p50_ns, .. })) = reply else {
+                return Ok(false);
+            };
+            let median = p50_ns.map(|ns| format!(", p50 {}", nanoseconds(ns as f64))).unwrap_or_default();
+            let figures = format!("{}/s{median}", count(operations as f64 * 1e9 / length_ns as f64));
+            if self.is_live {
+                self.progress.suspend(|| console::note(format!("{}: {figures}", seat.step)));
+            } else {
+                self.progress.set_message(format!("{figures} in round {}", seat.step));
+            }
         }
         Ok(true)
     }

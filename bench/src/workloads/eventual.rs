@@ -9,8 +9,8 @@ use qlab_report::Verdict;
 use qlab_system::Eventual;
 use qlab_timed::histories::judged;
 
+pub(crate) use self::convergence::difference;
 use self::convergence::{Settlement, time_max, wall_offset_ns};
-pub(crate) use self::convergence::{difference, equal_since_ns};
 use self::judge::{Facts, Found, check, judge};
 pub(crate) use self::object::ReplicatedObject;
 use super::verdict::Judgement;

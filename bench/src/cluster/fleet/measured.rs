@@ -14,7 +14,7 @@ use qlab_host::trace::Trace;
 use qlab_kernel::limits::{SESSIONS_CEILING, SESSIONS_MAX};
 use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::clock::nanoseconds;
-use qlab_report::{Activity, Interference};
+use qlab_report::Interference;
 use qlab_system::Leader;
 use qlab_timed::effort::Effort;
 
@@ -22,9 +22,10 @@ use super::{Condition, Fleet, FleetSpec, WATCH_INTERVAL, listening, ready};
 use crate::agent::generator::Target;
 use crate::agent::{self, ProcessName, Signal};
 use crate::cluster::disturbance::Disturbance;
-use crate::cluster::used::{GroupUse, Used};
+use crate::cluster::stations::Stations;
+use crate::cluster::used::Used;
 use crate::cluster::{Cluster, Instruction, until};
-use crate::common::clock::{Stopwatch, wait};
+use crate::common::clock::Stopwatch;
 use crate::common::interrupt::Interrupt;
 use crate::common::machine;
 use crate::hosts::clock::Clocks;
@@ -114,7 +115,7 @@ impl Cluster for Fleet {
         let replicas = statuses
             .chunk_by(|a, b| a.node == b.node)
             .filter(|own| own.len() == usize::from(self.spec.groups));
-        Ok(replicas.filter_map(|own| own.iter().map(used).reduce(Used::beside)).collect())
+        Ok(replicas.filter_map(|own| own.iter().map(Used::of_status).reduce(Used::beside)).collect())
     }
 
     /// A killed replica cannot shut down in order.
@@ -159,22 +160,20 @@ impl Cluster for Fleet {
     }
 
     fn stand_still(&mut self) -> anyhow::Result<()> {
-        let since = Stopwatch::start();
+        self.still_since = Some(Stopwatch::start());
         self.order_all(&ClockOrder::Stop)?;
         // Replicas answer in order.
-        self.statuses()?;
-        self.still_since = Some((since, since.elapsed()));
-        Ok(())
+        self.statuses().map(drop)
     }
 
     fn resume(&mut self) -> anyhow::Result<()> {
-        let Some((since, stopping)) = self.still_since.take() else { return Ok(()) };
-        let skipped = since.elapsed();
-        self.order_all(&ClockOrder::Resume { skip_ns: nanoseconds(skipped) })?;
-        self.statuses()?;
-        // The last replica to stop is the last to go on.
-        wait((skipped + stopping).saturating_sub(since.elapsed()));
-        Ok(())
+        let Some(since) = self.still_since.take() else { return Ok(()) };
+        self.order_all(&ClockOrder::Resume { skip_ns: nanoseconds(since.elapsed()) })?;
+        self.statuses().map(drop)
+    }
+
+    fn stations(&mut self) -> Option<&mut Stations> {
+        Some(&mut self.stations)
     }
 
     fn interference(&mut self) -> anyhow::Result<Interference> {
@@ -318,50 +317,5 @@ fn sizing(trial: &Trial<'_>) -> Sizing {
         segment_bytes: if is_counted { SEGMENT_BYTES_MIN } else { point.segment_bytes() },
         link_bytes_per_s: emulated(trial).link_bytes_per_s,
         client_delays: Vec::new(),
-    }
-}
-
-fn used(status: &Status) -> Used {
-    let (transport, readings) = (&status.transport, &status.readings);
-    Used {
-        cpu_us: status.cpu_us,
-        leads: Some(status.leader == Some(status.node)),
-        syncs: Some(status.journal.syncs),
-        slowest_write_ns: Some(status.journal.commit_ns_max),
-        messages: Some(transport.peer_frames_out + transport.client_frames_in + transport.client_frames_out),
-        datagrams: Some(transport.udp_datagrams_in),
-        signatures: readings.signatures,
-        repairs: readings.repairs,
-        decisions: readings.decisions.map(|decisions| decisions.values),
-        round_trips: readings.decisions.map(|decisions| decisions.round_trips),
-        replies: status.replies,
-        memory_peak_bytes: Some(status.memory_peak_kib << 10).filter(|bytes| *bytes > 0),
-        activity: Some(activity(status)),
-        counters: status.counters.clone(),
-        by_group: vec![GroupUse {
-            cpu_us: status.cpu_us,
-            journal_ns: status.journal.commit_ns_total,
-            congested_ns: qlab_host::internal::congested_ns(status),
-        }],
-        sent_bytes: Some(transport.peer_bytes_out + transport.client_bytes_out),
-        bytes: Some(transport.peer_bytes_out + transport.client_bytes_in + transport.client_bytes_out),
-    }
-}
-
-fn activity(status: &Status) -> Activity {
-    Activity {
-        entries: status.entries,
-        commands: status.commands,
-        queries: status.queries,
-        refused: status.refused,
-        bursts: status.bursts,
-        candidacies: status.candidacies,
-        elected: status.elected,
-        misbehaved: status.misbehaved,
-        snapshots: status.images,
-        journal_commits: status.journal.commits,
-        journal_records: status.journal.records,
-        journal_bytes: status.journal.bytes,
-        journal_ns: status.journal.commit_ns_total,
     }
 }

@@ -271,12 +271,15 @@ struct Seated<'a> {
 }
 
 impl Table for Seated<'_> {
-    fn turn(&mut self, place: usize) -> anyhow::Result<bool> {
-        let Answer::Took { operations, length_ns, cpu_ns, p50_ns } = self.runs[place].ask(Request::Turn)?
-        else {
-            return Ok(false);
-        };
-        self.last[place] = Turn { operations, length_ns, cpu_ns, p50_ns, ..Turn::default() };
+    fn cycle(&mut self, order: &[usize]) -> anyhow::Result<bool> {
+        for &place in order {
+            let Answer::Took { operations, length_ns, cpu_ns, p50_ns } =
+                self.runs[place].ask(Request::Turn)?
+            else {
+                return Ok(false);
+            };
+            self.last[place] = Turn { operations, length_ns, cpu_ns, p50_ns, ..Turn::default() };
+        }
         Ok(true)
     }
 

@@ -1,9 +1,10 @@
 //! The load generators of a measurement while they run.
 
 use std::any::Any;
+use std::net::{IpAddr, Ipv4Addr};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
@@ -17,10 +18,12 @@ use tokio::sync::watch;
 use super::remote::Remote;
 use super::{Generators, Loaded, WATCH_INTERVAL, merge, offer_here, sited};
 use crate::agent::Order;
+use crate::agent::barrier::Endpoint;
 use crate::agent::generator::Target;
+use crate::agent::generator::booking::{self, Booking};
 use crate::cluster::Cluster;
 use crate::common::interrupt::Interrupt;
-use crate::hosts::Berth;
+use crate::hosts::{Agent, Berth, Tickets};
 
 /// Time from the moment when all generators are ready until the load begins: every one must have learned it by then. The round
 /// trip of an order is added.
@@ -52,13 +55,18 @@ pub(in crate::measure) struct Offering {
 enum News {
     Moment(Moment, u64),
     Took(Box<Taken>),
+    /// A generator on this host machine could not take part in a turn.
+    Failed(anyhow::Error),
 }
 
 /// A generator that takes turns. Dropping it ends them.
 enum Taker {
+    /// Beside the replicas.
     Here(UnboundedSender<Offer>),
+    /// On this host machine, while the replicas are on others.
+    Booked(Sender<Booking>),
     /// With about how far its clock is ahead.
-    There(Arc<Berth>, u64),
+    There(Arc<Agent>, Arc<Berth>, u64),
 }
 
 impl Offering {
@@ -110,17 +118,30 @@ impl Offering {
                     is_first_there,
                 }
             });
-            let (taker, offers) = unbounded_channel();
-            let there = |remote: &Remote| Taker::There(remote.berth.clone(), remote.ahead_ns);
-            offering.takers.extend(has_turns.then(|| remote.as_ref().map_or(Taker::Here(taker), there)));
+            let (offer, offers) = unbounded_channel();
+            let mut turns = Turns { offers, report: Box::new(took.clone()) };
+            if has_turns {
+                offering.takers.push(match (&remote, generators.coordinator) {
+                    (Some(remote), _) => {
+                        Taker::There(generators.hosts[number].clone(), remote.berth.clone(), remote.ahead_ns)
+                    }
+                    (None, Some(coordinator)) => {
+                        let (failures, failed) = (sender.clone(), ended.clone());
+                        let fail = move |error| {
+                            let _ = failures.send((number, News::Failed(error)));
+                            failed.request();
+                        };
+                        let bookings;
+                        (bookings, turns) =
+                            booking::follow(endpoint(coordinator)?, ended.clone(), took.clone(), fail);
+                        Taker::Booked(bookings)
+                    }
+                    (None, None) => Taker::Here(offer),
+                });
+            }
             let offer = move || {
                 let offer = || match remote {
-                    None => offer_here(
-                        &load,
-                        Turns { offers, report: Box::new(took) },
-                        observe,
-                        [&interrupt, &ended],
-                    ),
+                    None => offer_here(&load, turns, observe, [&interrupt, &ended]),
                     Some(remote) => remote.offer(load, took, observe, &start, [&interrupt, &ended]),
                 };
                 // The others must not wait for this one.
@@ -144,29 +165,44 @@ impl Offering {
         self.watch_until(cluster, watch, |it| it.ready == it.threads.len())
     }
 
-    /// The results of one turn, by generator; `None` if the load has ended instead. Several generators begin together, after
-    /// the time of `notice`.
-    pub(in crate::measure) fn turn<C: Cluster + ?Sized>(
-        &mut self,
-        cluster: &mut C,
-        watch: Watch<'_, C>,
-        offer: Offer,
-        notice: Duration,
-    ) -> anyhow::Result<Option<Vec<Taken>>> {
-        let at_ns = (self.takers.len() > 1).then(|| monotonic_ns() + nanoseconds(notice));
+    /// Orders a turn. Several generators begin together, the time of `notice` after the replicas are ready. Those on other
+    /// host machines need `tickets`.
+    pub(in crate::measure) fn order_turn(&self, offer: Offer, notice: Duration, tickets: Option<&Tickets>) {
+        let notice_ns = (self.takers.len() > 1).then(|| nanoseconds(notice));
+        let at_ns = notice_ns.map(|notice_ns| monotonic_ns() + notice_ns);
+        let coordinator_ahead_ns = tickets.map_or(0, Tickets::ahead_ns);
         let parts = offer.outstanding.map(|all| sited::apportion(all as usize, &self.shares));
         for (number, taker) in self.takers.iter().enumerate() {
             let offer = Offer { outstanding: parts.as_ref().map(|parts| parts[number] as u32), ..offer };
+            let booking = |host, ahead_ns: u64| Booking {
+                offer,
+                ticket: tickets.expect("a turn on several hosts has tickets").of_generator(number, host),
+                start_offset_ns: notice_ns
+                    .map(|it| it.wrapping_add(ahead_ns).wrapping_sub(coordinator_ahead_ns)),
+            };
             match taker {
                 Taker::Here(offers) => _ = offers.send(Offer { at_ns, ..offer }),
-                Taker::There(berth, ahead_ns) => {
-                    let at_ns = at_ns.map(|at_ns| at_ns.wrapping_add(*ahead_ns));
-                    berth.carry_out(&Order::Turn(Offer { at_ns, ..offer }));
+                Taker::Booked(bookings) => _ = bookings.send(booking(None, 0)),
+                Taker::There(host, berth, ahead_ns) => {
+                    berth.carry_out(&Order::Turn(booking(Some(host), *ahead_ns)))
                 }
             }
         }
-        self.watch_until(cluster, watch, |it| it.drained > 0 || it.taken.iter().all(Option::is_some))?;
+    }
+
+    /// The results of that turn, by generator; `None` if the load has ended instead.
+    pub(in crate::measure) fn await_turn<C: Cluster + ?Sized>(
+        &mut self,
+        cluster: &mut C,
+        watch: Watch<'_, C>,
+    ) -> anyhow::Result<Option<Vec<Taken>>> {
+        self.watch_until(cluster, watch, |it| it.has_ended() || it.taken.iter().all(Option::is_some))?;
         Ok(self.taken.iter_mut().map(Option::take).collect())
+    }
+
+    /// Whether a generator takes no further turns.
+    pub(in crate::measure) fn has_ended(&self) -> bool {
+        self.drained > 0 || self.ended_early.is_requested()
     }
 
     /// Waits for the results. `turns` has those that count, by generator, unless the window is undivided.
@@ -197,6 +233,7 @@ impl Offering {
                     self.taken[number] = Some(*taken);
                     continue;
                 }
+                Ok((_, News::Failed(error))) => return Err(error),
                 Ok((number, News::Moment(moment, now_ns))) => {
                     self.note(number, &moment).then_some((moment, now_ns))
                 }
@@ -233,6 +270,11 @@ impl Offering {
     }
 }
 
+/// That of this host machine. It is open to the network only if the coordinator is elsewhere.
+fn endpoint(coordinator: IpAddr) -> anyhow::Result<Arc<Endpoint>> {
+    Endpoint::own(if coordinator.is_loopback() { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED }.into())
+}
+
 fn panicked(_: Box<dyn Any + Send>) -> anyhow::Result<Loaded> {
     Err(anyhow!("a load generator panicked"))
 }
@@ -246,7 +288,7 @@ impl Drop for Offering {
 
 impl Drop for Taker {
     fn drop(&mut self) {
-        if let Self::There(berth, _) = self {
+        if let Self::There(_, berth, _) = self {
             berth.carry_out(&Order::EndTurns);
         }
     }

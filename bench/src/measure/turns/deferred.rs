@@ -6,20 +6,12 @@
 
 use std::time::Duration;
 
-use anyhow::ensure;
 use qlab_timed::effort::Effort;
 
-use crate::cluster::Cluster;
-use crate::common::clock::{Stopwatch, wait};
+use crate::agent::turn::{Attended, COMPARE_INTERVAL, Convergence, Duty};
 use crate::hosts::clock::Clocks;
 use crate::trial::Trial;
-use crate::workloads::eventual::{difference, equal_since_ns};
 
-/// Longest wait for the replicas to rest, and each part of it between two checks for an interrupt.
-const REST_TIME_MAX: Duration = Duration::from_secs(30);
-const PATIENCE: Duration = Duration::from_secs(1);
-/// Interval between two comparisons of the replicas.
-const COMPARE_INTERVAL: Duration = Duration::from_millis(10);
 /// Longest wait for equal replicas, beyond the time in which writes spread.
 const CONVERGENCE_TIME_MAX: Duration = Duration::from_secs(2);
 /// The highest share of the time that idling may take, and the shortest pause from which that share is estimated.
@@ -59,37 +51,32 @@ impl Deferred {
         Self { idle_share: IDLE_SHARE_MAX, linger: Duration::ZERO, spread }
     }
 
-    /// Waits until the cluster rests. Its last operation has ended at `drained_ns`.
-    pub(super) fn await_rest(
+    /// What the replicas do in their next turn.
+    pub(super) fn duty(&self) -> Duty {
+        let convergence_time_max = self.spread.map(|spread| spread + CONVERGENCE_TIME_MAX);
+        Duty::Serve { convergence_time_max, linger: self.linger }
+    }
+
+    /// What followed a turn whose last operation has ended at `drained_ns`.
+    pub(super) fn aftermath<C>(
         &self,
-        cluster: &mut dyn Cluster,
+        attended: &Attended<C>,
         trial: &Trial<'_>,
         clocks: &Clocks,
         drained_ns: u64,
-    ) -> anyhow::Result<Aftermath> {
-        let (waited, mut converged_after) = (Stopwatch::start(), None);
-        while let Some(spread) = self.spread.filter(|_| converged_after.is_none()) {
-            let groups = cluster.statuses()?;
-            if difference(&groups).is_none() {
-                let equal_ns = equal_since_ns(&groups, |node| clocks.ahead_of(trial.place(node)));
-                converged_after = Some(Duration::from_nanos(equal_ns.saturating_sub(drained_ns)));
-            } else if waited.elapsed() >= spread + CONVERGENCE_TIME_MAX || trial.interrupt.is_requested() {
-                converged_after = Some(waited.elapsed());
-            } else {
-                wait(COMPARE_INTERVAL);
+    ) -> Aftermath {
+        let converged_after = attended.convergence.as_ref().map(|convergence| match convergence {
+            Convergence::Equal(records) => {
+                let here_ns = |(node, at_ns): (&u16, &u64)| {
+                    at_ns.wrapping_sub(clocks.ahead_of(trial.place(usize::from(*node))))
+                };
+                Duration::from_nanos(
+                    records.iter().map(here_ns).max().unwrap_or(0).saturating_sub(drained_ns),
+                )
             }
-        }
-        wait(self.linger.saturating_sub(waited.elapsed()));
-        let mut effort = cluster.effort(Some(PATIENCE))?;
-        while effort.goes_on && !trial.interrupt.is_requested() {
-            ensure!(
-                waited.elapsed() < REST_TIME_MAX,
-                "{} still works {REST_TIME_MAX:?} after its last answer, and would slow the turns of others: measure it with --turns off",
-                trial.point.system
-            );
-            effort = effort.then(cluster.effort(Some(PATIENCE))?);
-        }
-        Ok(Aftermath { effort: self.beyond_idling(effort), converged_after })
+            Convergence::NotAfter(time) => *time,
+        });
+        Aftermath { effort: self.beyond_idling(attended.aftermath), converged_after }
     }
 
     /// Takes the effort between two turns of this length, and returns the part that was deferred.
