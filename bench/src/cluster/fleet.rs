@@ -114,8 +114,8 @@ pub struct Fleet {
     /// Number of replicas, the last ones, that clients are not told of.
     hidden: usize,
     disturbed: Disturbed,
-    /// Since the order that stopped the time of all replicas.
-    still_since: Option<Stopwatch>,
+    /// Since the order that stopped the time of all replicas, and how long it took until all had stopped.
+    still_since: Option<(Stopwatch, Duration)>,
 }
 
 impl Fleet {

@@ -23,7 +23,7 @@ impl Pbft {
             if let Some(candidates) = self.candidates(seq) {
                 self.persist_certificate(seq, &candidates, effects);
                 if self.planned.is_some_and(|last| seq <= last) {
-                    self.view_timer.on_planned(now);
+                    self.view_timer.on_planned(now, self.config.view_timeout);
                 }
             }
         }
