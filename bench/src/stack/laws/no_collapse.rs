@@ -157,7 +157,7 @@ pub(super) fn check_bytes(basis: &Basis<'_>, offer: &Offer, load: &Load) -> Resu
     let mut unqueued = if unqueued_operations >= MIX_OPERATIONS_MIN { unqueued_bytes } else { f64::INFINITY };
     if point.key_distribution == KeyDistribution::Fresh {
         // In that short run, reads of new keys may have found nothing. Later ones must return a value.
-        unqueued += point.mix.read_fraction() * f64::from(point.values.mean());
+        unqueued = unqueued.max(point.mix.read_fraction() * f64::from(point.values.mean()));
     }
     let needed = by_formula.min(unqueued) * siblings(point, outstanding(basis, offer));
     // An eventually consistent store still spreads the first write of each key when the load begins.
