@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use qlab_host::control::{ContentStatus, Status};
-use qlab_loadgen::clock::monotonic_ns;
+use qlab_loadgen::clock::{monotonic_ns, nanoseconds};
 use serde::{Deserialize, Serialize};
 
 use self::queue::Queue;
@@ -30,6 +30,8 @@ use crate::workloads::eventual::difference;
 /// applies. Many parties wait while a turn is measured.
 const RETRY: Duration = Duration::from_millis(20);
 const WAITING_RETRY: Duration = Duration::from_millis(250);
+/// The coordinator sends the news of a step again after each of these times, so that one loss hardly delays a party.
+const COPIES_AFTER: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(6)];
 /// Longest wait for the coordinator to confirm that a party has left.
 const LEAVING_TIME_MAX: Duration = Duration::from_secs(1);
 
@@ -77,6 +79,8 @@ pub(crate) struct Passed {
     pub(crate) at_ns: u64,
     /// Whether contents were compared, and are equal.
     pub(crate) are_equal: bool,
+    /// Whether this party has had to ask again, because all copies of the answer were lost.
+    pub(crate) is_late: bool,
 }
 
 /// A party has reached a step.
@@ -136,7 +140,7 @@ impl Passed {
             statuses
                 .extend(contents.iter().map(|it| Status { content: Some(it.clone()), ..Status::default() }));
         }
-        Self { at_ns, are_equal: difference(&[statuses]).is_none() }
+        Self { at_ns, are_equal: difference(&[statuses]).is_none(), is_late: false }
     }
 }
 
@@ -182,12 +186,25 @@ impl Endpoint {
 
     fn serve(&self) {
         let (mut queue, mut buffer) = (Queue::default(), vec![0; u16::MAX.into()]);
+        let mut copies = Vec::<(u64, SocketAddr, Answer)>::new();
         loop {
-            let Ok((bytes, from)) = self.socket.recv_from(&mut buffer) else { continue };
+            let now_ns = monotonic_ns();
+            for (_, to, answer) in copies.extract_if(.., |(due_ns, ..)| *due_ns <= now_ns) {
+                self.send(&Datagram::Answer(answer), to);
+            }
+            let next = copies.iter().map(|(due_ns, ..)| Duration::from_nanos(due_ns - now_ns)).min();
+            let received =
+                self.socket.set_read_timeout(next).and_then(|()| self.socket.recv_from(&mut buffer));
+            let Ok((bytes, from)) = received else { continue };
             match serde_json::from_slice(&buffer[..bytes]) {
                 Ok(Datagram::Arrival(it)) if it.ticket.coordinator.secret == self.as_coordinator.secret => {
-                    for (to, answer) in queue.arrive(it, from, monotonic_ns()) {
+                    let now_ns = monotonic_ns();
+                    for (to, answer) in queue.arrive(it, from, now_ns) {
                         self.send(&Datagram::Answer(answer), to);
+                        if matches!(answer.state, State::Passed(passed) if passed.at_ns == now_ns) {
+                            copies
+                                .extend(COPIES_AFTER.map(|after| (now_ns + nanoseconds(after), to, answer)));
+                        }
                     }
                 }
                 Ok(Datagram::Answer(answer)) => {
@@ -296,7 +313,7 @@ mod tests {
         });
         let begun = near.pass(Step::Begin, &mut || false).unwrap();
         drop(near);
-        assert!(begun.is_some());
-        assert_eq!(far.join().unwrap(), [begun, None]);
+        let times = far.join().unwrap().map(|passed| Some(passed?.at_ns));
+        assert_eq!(times, [Some(begun.unwrap().at_ns), None]);
     }
 }

@@ -29,6 +29,7 @@ use qlab_transport::Identity;
 use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
 
 pub use self::attending::Counters;
+use super::barrier::Passed;
 use super::spinning::Spinning;
 use super::{Order, ProcessName, Report, Signal, Start};
 use crate::common::child;
@@ -69,8 +70,8 @@ pub struct Processes {
     /// Those that have a log.
     started: BTreeSet<ProcessName>,
     diversion: Diversion,
-    /// When their clocks were stopped after a turn, by the clock of its coordinator.
-    still_since_ns: Option<u64>,
+    /// The step after which their clocks were stopped, and the time since all had stopped.
+    still_since: Option<(Passed, Stopwatch)>,
 }
 
 struct Process {
@@ -98,7 +99,7 @@ impl Processes {
             ports: Vec::new(),
             started: BTreeSet::new(),
             diversion: Diversion::default(),
-            still_since_ns: None,
+            still_since: None,
         }
     }
 

@@ -68,6 +68,8 @@ pub struct Attended<C> {
     pub(crate) after: C,
     /// `None` unless they may differ.
     pub(crate) convergence: Option<Convergence>,
+    /// Whether a host has resumed, or has noticed the last answer, late because of lost datagrams.
+    pub(crate) was_late: bool,
 }
 
 /// How the wait for equal replicas has ended.
@@ -112,7 +114,9 @@ pub(crate) fn attend<A: Attendee<Counters: Default>>(
     let after = replicas.counters()?;
     // The answers to the laboratory's own questions are no late work.
     replicas.effort(None)?;
-    Ok(replicas.pass(Step::End)?.map(|_| Attended { pause, during, aftermath, before, after, convergence }))
+    let was_late = begun.is_late || drained.is_late;
+    let attended = Attended { pause, during, aftermath, before, after, convergence, was_late };
+    Ok(replicas.pass(Step::End)?.map(|_| attended))
 }
 
 /// All hosts give up after the same comparison, because the coordinator's clock decides.
@@ -160,6 +164,7 @@ impl<T> Attended<Vec<T>> {
         self.pause = self.pause.beside(other.pause);
         self.during = self.during.beside(other.during);
         self.aftermath = self.aftermath.beside(other.aftermath);
+        self.was_late |= other.was_late;
         self.before.extend(other.before);
         self.after.extend(other.after);
         match (&mut self.convergence, other.convergence) {
@@ -171,7 +176,15 @@ impl<T> Attended<Vec<T>> {
 
 impl<C> Attended<C> {
     pub(crate) fn map<D>(self, convert: impl Fn(C) -> D) -> Attended<D> {
-        let Self { pause, during, aftermath, before, after, convergence } = self;
-        Attended { pause, during, aftermath, before: convert(before), after: convert(after), convergence }
+        let Self { pause, during, aftermath, before, after, convergence, was_late } = self;
+        Attended {
+            pause,
+            during,
+            aftermath,
+            before: convert(before),
+            after: convert(after),
+            convergence,
+            was_late,
+        }
     }
 }

@@ -159,6 +159,7 @@ struct Pending {
     taken: Vec<Taken>,
     used: Vec<Used>,
     converged_after: Option<Duration>,
+    was_host_late: bool,
 }
 
 impl Taker<'_, '_> {
@@ -293,20 +294,21 @@ impl Taker<'_, '_> {
         Ok(true)
     }
 
-    /// A turn in which all generators overlap; `None` if the load has ended. Each would otherwise have the cluster to itself.
+    /// A turn in which all hosts keep step, and all generators overlap; `None` if the load has ended. Each generator would
+    /// otherwise have the cluster to itself.
     fn turn(&mut self, offer: Offer) -> anyhow::Result<Option<Pending>> {
         let apart_max = MARGIN_MIN.max(offer.length / APART_SHARE);
         let mut notice = self.notice;
         for _ in 0..ATTEMPTS_MAX {
             let Some(pending) = self.attempt(offer, notice)? else { return Ok(None) };
             let apart = Duration::from_nanos(pending.glance.apart_ns);
-            if apart <= apart_max {
+            if apart <= apart_max && !pending.was_host_late {
                 return Ok(Some(pending));
             }
             notice += 2 * apart;
         }
         bail!(
-            "the load generators did not begin a turn together in {ATTEMPTS_MAX} attempts: use fewer, or longer turns"
+            "the hosts and load generators did not keep step in {ATTEMPTS_MAX} attempts at a turn: use fewer generators, or longer turns"
         )
     }
 
@@ -318,7 +320,7 @@ impl Taker<'_, '_> {
             (Glance::of(&taken), self.deferred.note_pause(attended.pause, nanoseconds(self.length)));
         let aftermath =
             self.deferred.aftermath(&attended, self.trial, self.watcher.clocks(), glance.drained_ns);
-        let Attended { during, before, after, .. } = attended;
+        let Attended { during, before, after, was_late: was_host_late, .. } = attended;
         self.unwatched += Duration::from_nanos(glance.length_ns);
 
         let deferred = late.then(aftermath.effort);
@@ -345,7 +347,14 @@ impl Taker<'_, '_> {
         let used = after.iter().zip(&before).map(|(after, before)| after.since(before));
         let used =
             used.map(|used| Used { cpu_us: used.cpu_us + late_us, ..used }.scaled(glance.share)).collect();
-        Ok(Some(Pending { turn, glance, taken, used, converged_after: aftermath.converged_after }))
+        Ok(Some(Pending {
+            turn,
+            glance,
+            taken,
+            used,
+            converged_after: aftermath.converged_after,
+            was_host_late,
+        }))
     }
 
     /// Gives the replicas a duty, and the generators a load with its notice, if there is one. `None` if the load has ended.
@@ -400,7 +409,11 @@ impl Taker<'_, '_> {
             self.cluster.expect_alive()?;
             match news {
                 Poll::Ready(attended) => return Ok(attended),
-                Poll::Pending if has_load && self.offering.has_ended() => return Ok(None),
+                Poll::Pending
+                    if has_load && (self.offering.has_ended() || self.trial.interrupt.is_requested()) =>
+                {
+                    return Ok(None);
+                }
                 Poll::Pending => {}
             }
         }
@@ -419,7 +432,7 @@ impl Taker<'_, '_> {
     }
 
     fn close(&mut self, pending: Pending, Closing { cycle, noise, is_replaced }: Closing) {
-        let Pending { turn, glance, taken, mut used, converged_after } = pending;
+        let Pending { turn, glance, taken, mut used, converged_after, .. } = pending;
         self.turns.all.push(Turn { cycle, noise, is_replaced, ..turn });
         if is_replaced {
             self.turns.replaced_failures += glance.failed;

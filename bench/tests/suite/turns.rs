@@ -4,6 +4,7 @@ mod flattery;
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
+use std::path::Path;
 
 use qlab_report::internal::Turn;
 use qlab_report::validate::validate;
@@ -56,6 +57,19 @@ fn clusters_and_their_generators_share_other_host_machines() {
     let printed = run(&flags, &dir.path().join("out"));
     assert_eq!(cycles(of(&printed, "raft")), cycles(of(&printed, "gossip")));
     assert_eq!(processes_of(dir.path()), 0);
+}
+
+#[test]
+fn a_load_from_the_controller_takes_turns_with_replicas_on_other_host_machines() {
+    let dir = temp_dir();
+    let hosts = some_hosts(3, dir.path(), LOGIN);
+    let printed = run(
+        &format!("--system raft,dynamo --load open:500 --hosts {hosts} {SHORT}"),
+        &dir.path().join("out"),
+    );
+    assert!(cells(&printed).iter().flat_map(turns).any(|turn| turn.operations > 0), "{printed}");
+    assert_eq!(cycles(of(&printed, "raft")), cycles(of(&printed, "dynamo")));
+    assert!(of(&printed, "dynamo")["convergence"]["after_load_ns"].is_u64(), "{printed}");
 }
 
 #[test]
@@ -120,16 +134,25 @@ fn a_precision_ends_with_its_time_and_needs_a_ratio() {
 
 #[test]
 fn an_interrupted_run_keeps_its_complete_cycles_and_leaves_no_process() {
-    let out = temp_dir();
-    let flags = "run --system unreplicated,raft --load closed:2 --turns 50ms --warmup 0s --measure 10m --keys 5 --live --json";
-    let mut child = qlab(flags, out.path()).spawn().unwrap();
+    interrupt(temp_dir().path(), "");
+}
+
+#[test]
+fn an_interrupt_also_ends_the_turns_that_other_host_machines_have_queued() {
+    let dir = temp_dir();
+    interrupt(dir.path(), &format!("--hosts {}", some_hosts(4, dir.path(), LOGIN)));
+}
+
+fn interrupt(dir: &Path, hosts: &str) {
+    let flags = "--system unreplicated,raft --load closed:2 --turns 50ms --warmup 0s --measure 10m --keys 5 --live --json";
+    let mut child = qlab(&format!("run {flags} {hosts}"), &dir.join("out")).spawn().unwrap();
     let mut lines = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
     lines.by_ref().filter(|line| line.contains("/s, p50")).nth(6).unwrap();
     kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
     let printed = child.end().exits(1).json();
     let kept = cycles(of(&printed, "raft"));
     assert!(kept.len() >= 3 && kept == cycles(of(&printed, "unreplicated")), "{printed}");
-    assert_eq!((validate(run_dir(&printed)), processes_of(out.path())), (vec![], 0));
+    assert_eq!((validate(run_dir(&printed)), processes_of(dir)), (vec![], 0));
 }
 
 /// The flags for a node of `uneven.py` and its floor.

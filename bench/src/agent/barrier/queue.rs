@@ -8,6 +8,8 @@ use super::{Answer, Arrival, Passed, State, Step};
 /// A running turn is broken off if none of its parties has sent anything for so long, which means that their hosts are lost.
 /// It is longer than the wait for replicas to rest.
 const SILENCE_NS_MAX: u64 = 45_000_000_000;
+/// A party that asks for a step so long after it has passed is late.
+const LATE_NS_MIN: u64 = 10_000_000;
 /// The turns that are kept, so that a party whose answer was lost gets it again.
 const TURNS_MAX: usize = 256;
 
@@ -39,7 +41,8 @@ impl Queue {
         let turn = self.turns.entry(ticket.turn).or_default();
         turn.heard_ns = now_ns;
         if let Some(passed) = turn.passed.get(number) {
-            return vec![answer(State::Passed(*passed))];
+            let is_late = now_ns > passed.at_ns + LATE_NS_MIN;
+            return vec![answer(State::Passed(Passed { is_late, ..*passed }))];
         }
         if turn.is_over {
             return vec![answer(State::Broken)];
@@ -116,7 +119,7 @@ mod tests {
     use super::super::{Coordinator, Ticket};
     use super::*;
 
-    const PASSED: State = State::Passed(Passed { at_ns: 0, are_equal: false });
+    const PASSED: State = State::Passed(Passed { at_ns: 0, are_equal: false, is_late: false });
 
     /// The turn, the party and the state of each answer. A turn has two hosts of replicas.
     fn arrive(
@@ -161,6 +164,12 @@ mod tests {
     }
 
     #[test]
+    fn a_party_whose_answer_was_lost_learns_that_it_is_late() {
+        let state = arrive(&mut busy(), (5, 0, 0), Some(Step::Begin), LATE_NS_MIN + 1)[0].2;
+        assert_eq!(state, State::Passed(Passed { at_ns: 0, are_equal: false, is_late: true }));
+    }
+
+    #[test]
     fn a_turn_whose_hosts_are_lost_does_not_block_the_others() {
         let mut queue = busy();
         let mut ask = |now_ns| arrive(&mut queue, (6, 0, 0), Some(Step::Begin), now_ns)[0].2;
@@ -176,7 +185,7 @@ mod tests {
         for (number, hash, are_equal) in [(1, 8, false), (2, 7, true)] {
             arrive(&mut queue, (5, 0, number), compared(7), 0);
             let state = arrive(&mut queue, (5, 1, number), compared(hash), 0)[0].2;
-            assert_eq!(state, State::Passed(Passed { at_ns: 0, are_equal }));
+            assert_eq!(state, State::Passed(Passed { at_ns: 0, are_equal, is_late: false }));
         }
     }
 }

@@ -14,7 +14,7 @@ use super::Processes;
 use crate::agent::ProcessName;
 use crate::agent::barrier::{Party, Passed, Step};
 use crate::agent::turn::{Attended, Attendee, Duty, attend};
-use crate::common::clock::Stopwatch;
+use crate::common::clock::{Stopwatch, wait};
 use crate::common::usage::Usage;
 
 /// Longest time that a replica may take to answer, and the interval at which the wait looks for its end.
@@ -114,14 +114,20 @@ impl Attendee for Attending<'_> {
     }
 
     fn stand_still(&mut self, after: Passed) -> anyhow::Result<()> {
-        self.processes.still_since_ns = Some(after.at_ns);
-        self.tell_all(&ClockOrder::Stop)
+        self.tell_all(&ClockOrder::Stop)?;
+        self.ask_all()?;
+        self.processes.still_since = Some((after, Stopwatch::start()));
+        Ok(())
     }
 
     /// Both times are the coordinator's, so all replicas skip the same time. A distant host learns of both equally late.
     fn resume(&mut self, after: Passed) -> anyhow::Result<()> {
-        let Some(since_ns) = self.processes.still_since_ns.take() else { return Ok(()) };
-        self.tell_all(&ClockOrder::Resume { skip_ns: after.at_ns - since_ns })?;
-        self.ask_all().map(drop)
+        let Some((stopped, confirmed)) = self.processes.still_since.take() else { return Ok(()) };
+        let skip_ns = after.at_ns - stopped.at_ns;
+        self.tell_all(&ClockOrder::Resume { skip_ns })?;
+        self.ask_all()?;
+        // The last replica to stop is the last to go on.
+        wait(Duration::from_nanos(skip_ns).saturating_sub(confirmed.elapsed()));
+        Ok(())
     }
 }

@@ -25,7 +25,7 @@ use crate::cluster::disturbance::Disturbance;
 use crate::cluster::stations::Stations;
 use crate::cluster::used::Used;
 use crate::cluster::{Cluster, Instruction, until};
-use crate::common::clock::Stopwatch;
+use crate::common::clock::{Stopwatch, wait};
 use crate::common::interrupt::Interrupt;
 use crate::common::machine;
 use crate::hosts::clock::Clocks;
@@ -160,16 +160,22 @@ impl Cluster for Fleet {
     }
 
     fn stand_still(&mut self) -> anyhow::Result<()> {
-        self.still_since = Some(Stopwatch::start());
+        let since = Stopwatch::start();
         self.order_all(&ClockOrder::Stop)?;
         // Replicas answer in order.
-        self.statuses().map(drop)
+        self.statuses()?;
+        self.still_since = Some((since, since.elapsed()));
+        Ok(())
     }
 
     fn resume(&mut self) -> anyhow::Result<()> {
-        let Some(since) = self.still_since.take() else { return Ok(()) };
-        self.order_all(&ClockOrder::Resume { skip_ns: nanoseconds(since.elapsed()) })?;
-        self.statuses().map(drop)
+        let Some((since, stopping)) = self.still_since.take() else { return Ok(()) };
+        let skipped = since.elapsed();
+        self.order_all(&ClockOrder::Resume { skip_ns: nanoseconds(skipped) })?;
+        self.statuses()?;
+        // The last replica to stop is the last to go on.
+        wait((skipped + stopping).saturating_sub(since.elapsed()));
+        Ok(())
     }
 
     fn stations(&mut self) -> Option<&mut Stations> {
