@@ -2,6 +2,7 @@
 
 pub use crate::analysis::{
     comparison::{of_stored as compare_stored, within},
+    differences::Setup,
     disturbance::{Disturbance, noise_share},
     interval::{TurnFigure, paired_turns, ratio_of_turns},
     quantity::{Better, Quantity, Round},
@@ -33,13 +34,13 @@ pub use crate::pages::{
     export::{others as other_exports, write as export},
     page::write_of as write_page,
     terminal::{brief, of_sites, tables},
-    trend::{Stored, Trend},
+    trend::{Stored, Trend, commit_under_test},
 };
 pub use crate::tables::{
     answer::{invalid_rows, sentence},
     builder::Table,
     capacity::listed as capacities,
-    comparison::{Conclusion, conclusion, json, markdown, text},
+    comparison::{Conclusion, Preface, conclusion, json, markdown, text},
     groups::{Sweep, sweeps},
     ratio_list::{ListedRatio, is_precise, ratios, reach},
     what_if::{WhatIf, gains},

@@ -16,6 +16,7 @@ mod failover;
 mod faults;
 mod groups;
 mod guard;
+mod headline;
 mod hosts;
 mod journal;
 mod laws;

@@ -80,7 +80,7 @@ pub struct Figure {
     pub(crate) threshold: f64,
     /// Whether a floor in any cell of both runs shows how the speed of the host machine changed.
     pub(crate) has_floor: bool,
-    /// Whether it is worse by more than any floor, although that is not shown to be the system's doing.
+    /// Whether it is worse by more than any floor, or far worse relative to its base, although that is not shown to be the system's doing.
     pub(crate) is_unexplained: bool,
     /// All figures of a comparison share this, because [`Comparison`] cannot get a field.
     scope: Arc<Scope>,

@@ -8,13 +8,13 @@ mod round;
 mod source;
 
 pub(crate) use self::definition::{Join, Nature, Section};
-pub(crate) use self::list::divided;
+pub(crate) use self::list::{PAUSE_NS, divided};
 pub(crate) use self::source::Part;
 pub use self::{definition::Better, round::Round};
 use self::{definition::Definition, list::LIST, source::Source};
 use crate::format::{
     latencies::Times,
-    metrics::{CAPACITY, Metric, Unit},
+    metrics::{CAPACITY, CPU, Metric, Unit},
     numbers::{Z_95, nanoseconds, wilson},
 };
 use crate::{Cell, Quantiles, spread::Spread};
@@ -25,12 +25,14 @@ pub struct Quantity {
     place: usize,
     /// Without one, a figure that has parts is that of the worst.
     part: Option<Part>,
+    /// In a comparison, the load of its row may give it another nature than the list does.
+    nature: Option<Nature>,
 }
 
 impl Quantity {
     /// All, without parts.
     pub fn listed() -> impl Iterator<Item = Self> {
-        (0..LIST.len()).map(|place| Self { place, part: None })
+        (0..LIST.len()).map(|place| Self { place, part: None, nature: None })
     }
 
     /// The figure with this name or this id, which a dot and a part may follow.
@@ -49,7 +51,7 @@ impl Quantity {
     pub(crate) fn of_metric(metric: Metric) -> Self {
         let place =
             LIST.iter().position(|it| it.metric.id == metric.id && it.metric.path().eq(metric.path()));
-        Self { place: place.expect("tables show only listed figures"), part: None }
+        Self { place: place.expect("tables show only listed figures"), part: None, nature: None }
     }
 
     /// The figures of a table of these rows.
@@ -61,7 +63,7 @@ impl Quantity {
 
     /// The same figure of one part.
     pub(crate) const fn at(&self, part: Part) -> Self {
-        Self { place: self.place, part: Some(part) }
+        Self { place: self.place, part: Some(part), nature: self.nature }
     }
 
     /// The figure of each part if there are several, so that the worst hides no other. Otherwise the figure itself.
@@ -80,7 +82,18 @@ impl Quantity {
                     || matches!(it.definition().tables, [Section::Server | Section::Usage]))
                 && (round.cell.fault_schedule.is_some() || !it.is_of_faults())
         };
-        Self::listed().filter(applies).flat_map(|it| it.each(round))
+        Self::listed().filter(applies).map(|it| it.under_load(round.cell)).flat_map(|it| it.each(round))
+    }
+
+    /// The latency of a closed loop follows from its throughput. That of `saturate` also follows from the queue that each run
+    /// has chosen, so it says nothing about a system.
+    fn under_load(self, cell: &Cell) -> Self {
+        let nature = match self.times() {
+            Some(_) if cell.is_saturating() => Some(Nature::Context),
+            Some(_) if cell.is_closed_loop() && self.nature() == Nature::Speed => Some(Nature::Detail),
+            _ => None,
+        };
+        Self { nature, ..self }
     }
 
     /// Its value in one round; `None` if it was not measured.
@@ -274,7 +287,7 @@ impl Quantity {
     }
 
     pub(crate) fn nature(&self) -> Nature {
-        self.definition().nature
+        self.nature.unwrap_or(self.definition().nature)
     }
 
     /// A difference up to this one means nothing, whatever its ratio.
@@ -289,7 +302,7 @@ impl Quantity {
 
     /// Whether this figure of a floor shows the speed of the host machine, and not its stalls.
     pub(crate) fn is_typical(&self) -> bool {
-        self.nature() == Nature::Speed && self.source().per_mille() <= Some(500)
+        (self.nature() == Nature::Speed || self.metric() == CPU) && self.source().per_mille() <= Some(500)
     }
 
     /// A change, with the sign that makes it positive if it is for the worse.

@@ -2,6 +2,9 @@
 //!
 //! A *step* is a change since the run before, or since the last one on the same kind of host machine. A *drift* is a change over several
 //! runs that their steps do not add up to. Between two kinds of host machines, only a change that a floor attributes to the system counts.
+//!
+//! Runs of one commit on one kind of host machine are *repeats*. Nothing changes between them, and a change between two commits must show
+//! for every pair of their runs.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -60,6 +63,8 @@ pub(crate) struct Courses {
 /// The runs, and those comparisons of two that were needed.
 struct Series<'a> {
     measured: Vec<Measured<'a>>,
+    /// For each run, the place of the first one that it repeats, or its own.
+    originals: &'a [usize],
     pairs: RefCell<BTreeMap<[usize; 2], Rc<Pair>>>,
 }
 
@@ -73,10 +78,10 @@ struct Pair {
 }
 
 impl Courses {
-    /// Of runs with their networks, oldest first.
-    pub(crate) fn of(runs: &[(&Run, Option<&Network>)]) -> Self {
+    /// Of runs with their networks, oldest first. `originals` has the place of the first run that each repeats, or its own.
+    pub(crate) fn of(runs: &[(&Run, Option<&Network>)], originals: &[usize]) -> Self {
         let measured = runs.iter().map(|(run, network)| Measured::of(run).on(*network)).collect();
-        let series = Series { measured, pairs: RefCell::default() };
+        let series = Series { measured, originals, pairs: RefCell::default() };
         let mut points = BTreeMap::new();
         (0..runs.len()).for_each(|run| series.add(run, &mut points));
         for (key, course) in points.iter_mut().filter(|(key, _)| key.2.nature() != Nature::Context) {
@@ -143,7 +148,27 @@ impl Series<'_> {
         sum.is_none_or(|sum| (change.value - sum).abs() > change.threshold)
     }
 
-    fn change(&self, (cell, system, quantity): &Key, since: usize, run: usize) -> Option<Move> {
+    /// The change between two runs, if their repeats all show one in the same direction.
+    fn change(&self, key: &Key, since: usize, run: usize) -> Option<Move> {
+        if self.originals[since] == self.originals[run] {
+            return None;
+        }
+        let mut change = self.change_of_pair(key, since, run)?;
+        let repeats =
+            |of: usize| (0..self.measured.len()).filter(move |it| self.originals[*it] == self.originals[of]);
+        for earlier in repeats(since) {
+            for later in repeats(run) {
+                let other = self.change_of_pair(key, earlier, later)?;
+                if (other.value > 0.0) != (change.value > 0.0) {
+                    return None;
+                }
+                change.is_own &= other.is_own;
+            }
+        }
+        Some(change)
+    }
+
+    fn change_of_pair(&self, (cell, system, quantity): &Key, since: usize, run: usize) -> Option<Move> {
         let pair = self.pair(since, run);
         let figure =
             pair.rows.get(&(cell.clone(), system.clone()))?.iter().find(|it| it.quantity == *quantity)?;

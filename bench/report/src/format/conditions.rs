@@ -64,6 +64,11 @@ impl Conditions {
         fs::write(&path, to_sorted_json(self).map_err(json_error(&path))?).map_err(at(&path))
     }
 
+    /// Those of a run whose files `read` returns; none if it has no such file.
+    pub fn of_contents(read: &dyn Fn(&str) -> std::io::Result<Vec<u8>>) -> Self {
+        read(CONDITIONS_FILE).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
+    }
+
     /// Those of the run in a folder; none if it has no such file.
     pub fn read(dir: &Path) -> Result<Self, RunError> {
         let path = dir.join(CONDITIONS_FILE);

@@ -117,8 +117,15 @@ fn every_file_table_and_chart_of_a_prediction_names_its_cluster() {
     let both = ["raft", "pbft"].map(|system| [cell_of(system, 1, 5e3), at_rate(system)]).concat();
     assert_eq!(brief(&all_predicted(both, "lan"), None).unwrap().matches(LABEL).count(), 4);
     assert!(!tables(&sample_run(), None).contains("redicted"));
-    let stored = [Stored { commit: String::new(), is_cut_off: false, network: None, run }];
-    assert!(Trend::of("plan", &stored, false).text(None).contains(LABEL));
+    let stored = [Stored {
+        commit: String::new(),
+        is_cut_off: false,
+        measured: None,
+        conditions: Default::default(),
+        network: None,
+        run,
+    }];
+    assert!(Trend::of("plan", &stored, false).text(None, true).contains(LABEL));
 }
 
 #[test]
@@ -135,8 +142,15 @@ fn a_predicted_cell_keeps_its_name_in_every_output() {
         let mut files = export(&select(run.clone(), &[]).unwrap(), &root.path("out")).unwrap();
         files.push(write_page(&run).unwrap());
         let compared = within(&run, &run, None).unwrap();
-        let stored = [Stored { commit: String::new(), is_cut_off: false, network: None, run: run.clone() }];
-        let trend = Trend::of("a", &stored, false).text(None);
+        let stored = [Stored {
+            commit: String::new(),
+            is_cut_off: false,
+            measured: None,
+            conditions: Default::default(),
+            network: None,
+            run: run.clone(),
+        }];
+        let trend = Trend::of("a", &stored, false).text(None, true);
         let texts =
             [tables(&run.cells, None), text(&compared, None, false), json(&compared).to_string(), trend];
         let all =

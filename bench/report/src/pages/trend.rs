@@ -1,16 +1,20 @@
 //! The [courses](crate::analysis::trend) of a plan's figures over the commits that stored its runs: in words, as JSON and as a page.
 
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use qlab_input::text::Escaped;
 use serde_json::{Value, json};
 
 use crate::analysis::{
-    quantity::Quantity,
-    ratios::floor_of,
+    differences::{Setup, differences},
+    quantity::{Nature, Quantity},
+    ratios::{FLOOR, floor_of},
     rows::order,
     trend::{Courses, Key, Move, Point},
 };
+use crate::format::conditions::Conditions;
 use crate::format::network::{Hardware, Network};
 use crate::format::{origin::Origin, run_dir::at};
 use crate::pages::page::{self, PageError};
@@ -46,13 +50,38 @@ pub struct Stored {
     pub commit: String,
     /// Whether a shallow clone begins with that commit, so that an earlier one may have added the run.
     pub is_cut_off: bool,
+    /// The commit of this repository whose code it has measured; `None` if that is unknown, as for a program or a product.
+    pub measured: Option<String>,
     /// The run.
     pub run: Run,
+    /// What its probes have found.
+    pub conditions: Conditions,
     /// That of its cluster.
     pub network: Option<Network>,
 }
 
+/// The commit of `qlab` that a run has measured. It says nothing about a program, nor about a run of only products.
+pub fn commit_under_test(run: &Run) -> Option<&str> {
+    let manifest = &run.manifest;
+    let systems = || run.cells.iter().map(|cell| &cell.system[..]);
+    let is_of_qlab = systems().all(|system| floor_of(system) == FLOOR)
+        && systems().any(|system| system != FLOOR && !manifest.is_product(system));
+    (is_of_qlab && !manifest.code.git_dirty).then_some(&manifest.code.git_commit)
+}
+
 impl Stored {
+    fn repeats(&self, other: &Self) -> bool {
+        self.measured.is_some()
+            && self.measured == other.measured
+            && self.hardware().is_like(&other.hardware())
+            && differences([self.setup(), other.setup()]).is_empty()
+    }
+
+    /// What it has recorded of its build and its hosts.
+    pub const fn setup(&self) -> Setup<'_> {
+        Setup { manifest: &self.run.manifest, conditions: &self.conditions }
+    }
+
     /// What it was measured on.
     pub fn hardware(&self) -> Hardware<'_> {
         Hardware { manifest: &self.run.manifest, network: self.network.as_ref() }
@@ -68,6 +97,8 @@ pub struct Trend<'a> {
     is_shallow: bool,
     /// The kinds of host machines: the places of their runs, and in words.
     machines: Vec<(Vec<usize>, String)>,
+    /// The runs that repeat an earlier one.
+    repeats: usize,
     courses: Courses,
 }
 
@@ -88,7 +119,11 @@ impl<'a> Trend<'a> {
                 )),
             }
         }
-        Self { plan, stored, is_shallow, machines, courses: Courses::of(&runs) }
+        let original =
+            |place: usize| (0..place).find(|it| stored[place].repeats(&stored[*it])).unwrap_or(place);
+        let originals = Vec::from_iter((0..stored.len()).map(original));
+        let repeats = originals.iter().enumerate().filter(|(place, original)| place != *original).count();
+        Self { plan, stored, is_shallow, machines, repeats, courses: Courses::of(&runs, &originals) }
     }
 
     /// The result, and what limits it.
@@ -111,7 +146,10 @@ impl<'a> Trend<'a> {
         let steps = last.map(|last| {
             format!("changes of figures: {}, the last in commit {}", steps.count(), self.commit(last))
         });
-        let stored = format!("{} has {} stored runs", self.plan, self.stored.len());
+        let mut stored = format!("{} has {} stored runs", self.plan, self.stored.len());
+        if self.repeats > 0 {
+            stored += &format!(" (repeats of a commit: {})", self.repeats);
+        }
         match steps.into_iter().chain(self.drifts()).reduce(|steps, drifts| format!("{steps}; {drifts}")) {
             Some(changes) => format!("{stored}; {changes}"),
             None if self.stored.len() == 1 => format!(
@@ -119,6 +157,9 @@ impl<'a> Trend<'a> {
                 self.plan,
                 self.commit(0)
             ),
+            None if self.repeats + 1 == self.stored.len() => {
+                format!("{stored}, all of commit {}", self.commit(0))
+            }
             None if self.courses.compared == 0 => format!("{stored}, but nothing was compared"),
             None => format!("{stored}, and no figure is shown to have changed between two of them"),
         }
@@ -144,8 +185,17 @@ impl<'a> Trend<'a> {
         ))
     }
 
-    /// A table for each cell and the answer, for a terminal of this width or for a pipe.
-    pub fn text(&self, width: Option<u16>) -> String {
+    /// The answer and a row for each system, for a terminal of this width or for a pipe. `has_all` gives a table for each cell instead.
+    pub fn text(&self, width: Option<u16>, has_all: bool) -> String {
+        let answer = paragraph(&self.answer(), width) + "\n";
+        if !has_all {
+            let key = "The course has the medians of the runs, from 0. ! marks a change that the host machine does not explain. \
+                       --all shows every figure.";
+            return answer
+                + &render(&self.by_system().labelled(&self.origin()), width)
+                + "\n"
+                + &paragraph(key, width);
+        }
         let courses = self.shown();
         let table = |of_cell: &[Course<'_>]| {
             format!("{}\n{}\n", of_cell[0].0.0, render(&self.layout(of_cell).labelled(&self.origin()), width))
@@ -155,8 +205,43 @@ impl<'a> Trend<'a> {
              last {SHOWN_CHANGES_MAX} that qlab compare shows, each with its commit, or a drift with its first and last commit. ! marks a change \
              that the host machine does not explain; for speeds, it is that of the ratio to the floor."
         );
-        let paragraphs = [key, self.answer()].map(|text| paragraph(&text, width));
-        courses.chunk_by(|(a, _), (b, _)| a.0 == b.0).map(table).chain(paragraphs).collect()
+        answer
+            + &String::from_iter(courses.chunk_by(|(a, _), (b, _)| a.0 == b.0).map(table))
+            + &paragraph(&key, width)
+    }
+
+    /// For each system, the figure with its latest change of its own, or else its main one, on the newest kind of host machine.
+    fn by_system(&self) -> Layout {
+        let mut courses = self.shown();
+        courses.sort_by_cached_key(|((.., quantity), course)| {
+            let moves =
+                course.iter().filter_map(|it| it.step.or(it.drift).map(|change| (change.is_own, it.run)));
+            (
+                Reverse(moves.max()),
+                Reverse(course[course.len() - 1].run),
+                quantity.nature() != Nature::Speed,
+                quantity.clone(),
+            )
+        });
+        let mut systems = BTreeSet::new();
+        courses.retain(|((_, system, _), _)| systems.insert(system));
+        let alike = |course: &'_ [Point]| {
+            let last = course[course.len() - 1].run;
+            self.machines
+                .iter()
+                .map(|(runs, _)| &runs[..])
+                .find(|runs| runs.contains(&last))
+                .unwrap_or_default()
+        };
+        Table::of(&courses)
+            .titled("system", |((_, system, _), _)| word(system))
+            .titled("figure", |((.., figure), _)| word(figure.name_of_median()))
+            .titled("cell", |((cell, ..), _)| word(cell))
+            .titled("course", |(_, course)| word(line(&on_machine(alike(course), course))))
+            .titled("last change", |(_, course)| {
+                word(course.iter().flat_map(|point| self.changes(point)).last().unwrap_or_default())
+            })
+            .layout(String::new())
     }
 
     /// A row for each figure on each host machine.
@@ -170,7 +255,7 @@ impl<'a> Trend<'a> {
             .titled("figure", |(.., figure, _)| word(figure.name_of_median()))
             .titled("first", |(.., figure, points)| number(figure.form()(points[0].median)))
             .titled("last", |(.., figure, points)| number(figure.form()(points[points.len() - 1].median)))
-            .titled("course", |(.., all)| word(line(&all[all.len().saturating_sub(SHOWN_RUNS_MAX)..])))
+            .titled("course", |(.., all)| word(line(all)))
             .titled("changes", |(.., points)| {
                 let changes = Vec::from_iter(points.iter().flat_map(|point| self.changes(point)));
                 word(changes[changes.len().saturating_sub(SHOWN_CHANGES_MAX)..].join(" "))
@@ -196,11 +281,12 @@ impl<'a> Trend<'a> {
     /// All points, for programs. A change is a share: 1 means twice as much. A change from 0 has only its `result`.
     pub fn json(&self) -> Value {
         let point = |point: &Point, quantity: &Quantity| {
-            let Stored { commit, run, is_cut_off, .. } = &self.stored[point.run];
+            let Stored { commit, run, is_cut_off, measured, .. } = &self.stored[point.run];
             let result = |it: Move| if quantity.loss(it.value) > 0.0 { "worse" } else { "better" };
             let drift = |it: Move| json!({ "since": self.stored[it.since].commit, "change": it.value.exp_m1(), "is_relative": it.is_relative, "result": result(it) });
             json!({
                 "commit": commit,
+                "measured_commit": measured,
                 "is_cut_off": is_cut_off,
                 "run": run.manifest.run,
                 "machine_key": run.manifest.machine_key,
@@ -265,11 +351,7 @@ impl<'a> Trend<'a> {
             })
         };
         let labels = (0..self.stored.len()).map(|run| (run as f64, self.commit(run))).collect();
-        let x = Axis::linear(
-            "the commit that stored the run",
-            |_| String::new(),
-            -0.5..self.stored.len() as f64 - 0.5,
-        );
+        let x = Axis::linear("commit", |_| String::new(), -0.5..self.stored.len() as f64 - 0.5);
         let y = Axis::from_zero(
             quantity.name_of_median(),
             quantity.form(),
@@ -306,14 +388,18 @@ impl<'a> Trend<'a> {
         courses
     }
 
+    /// The commit that a run has measured, or else the one that has stored it.
     fn commit(&self, run: usize) -> String {
-        let Stored { commit, is_cut_off, .. } = &self.stored[run];
-        format!("{}{}", if *is_cut_off { "≤" } else { "" }, commit.get(..COMMIT_DIGITS).unwrap_or(commit))
+        let Stored { commit, is_cut_off, measured, .. } = &self.stored[run];
+        let (mark, commit) =
+            (if *is_cut_off && measured.is_none() { "≤" } else { "" }, measured.as_ref().unwrap_or(commit));
+        format!("{mark}{}", commit.get(..COMMIT_DIGITS).unwrap_or(commit))
     }
 }
 
-/// A character for each point, as high as its share of the highest.
+/// A character for each of the latest points, as high as its share of the highest.
 fn line(points: &[&Point]) -> String {
+    let points = &points[points.len().saturating_sub(SHOWN_RUNS_MAX)..];
     let highest = points.iter().map(|point| point.median).fold(0.0, f64::max);
     let level =
         |point: &&Point| LEVELS[(point.median / highest * (LEVELS.len() - 1) as f64).round() as usize];
@@ -329,8 +415,8 @@ fn on_machine<'a>(runs: &[usize], course: &'a [Point]) -> Vec<&'a Point> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Cell;
     use crate::testing::{cell_of, manifest};
-    use crate::{Cell, analysis::ratios::FLOOR};
 
     /// Runs of four rounds, each with its host machine, and the throughputs of the floor and of raft.
     fn stored(runs: &[(&str, f64, f64)]) -> Vec<Stored> {
@@ -341,6 +427,8 @@ mod tests {
             Stored {
                 commit: format!("c{number}"),
                 is_cut_off: false,
+                measured: None,
+                conditions: Conditions::default(),
                 network: None,
                 run: Run { dir: "run".into(), manifest, cells: cells.collect() },
             }
@@ -386,6 +474,26 @@ mod tests {
     }
 
     #[test]
+    fn runs_of_one_commit_are_repeats_and_a_change_must_hold_against_all_of_them() {
+        let of_commits = |raft_per_s: [f64; 3], commits: [&str; 3]| {
+            let mut runs = stored(&raft_per_s.map(|per_s| ("a", 200.0, per_s)));
+            runs.iter_mut().zip(commits).for_each(|(run, commit)| run.measured = Some(commit.to_owned()));
+            answer(&runs)
+        };
+        assert!(
+            of_commits([100.0, 50.0, 100.0], ["m1"; 3])
+                .ends_with("(repeats of a commit: 2), all of commit m1.")
+        );
+        assert!(
+            of_commits([50.0, 100.0, 50.0], ["m1", "m1", "m2"]).ends_with("changed between two of them.")
+        );
+        assert!(
+            of_commits([100.0, 50.0, 51.0], ["m1", "m2", "m2"])
+                .ends_with("figures: 1, the last in commit m2.")
+        );
+    }
+
+    #[test]
     fn clusters_of_the_same_host_machines_with_other_round_trips_are_two_kinds() {
         let mut stored = stored(&[("a", 1e5, 5e4); 3]);
         for (stored, round_trip_us) in stored.iter_mut().zip([70_000, 160_000, 71_000]) {
@@ -427,7 +535,7 @@ mod tests {
     fn failures_get_a_course_when_they_begin() {
         let mut runs = stored(&[("a", 100.0, 50.0); 3]);
         runs[2].run.cells.iter_mut().filter(|it| it.system != FLOOR).for_each(|it| it.errors = 500);
-        let text = Trend::of("floor", &runs, false).text(None);
+        let text = Trend::of("floor", &runs, false).text(None, true);
         let lines = Vec::from_iter(text.lines().filter(|line| line.contains("failed share")));
         assert!(
             matches!(lines[..], [line] if line.contains("▁▁█") && line.trim_end().ends_with(" c3:from-0!")),

@@ -1,9 +1,11 @@
 //! A comparison in words, as a table and as JSON.
 
-use std::collections::BTreeMap;
+mod preface;
+mod systems;
 
 use serde_json::{Value, json};
 
+pub use self::preface::Preface;
 use crate::analysis::{
     comparison::{
         Change, Comparison, Figure, ROUNDS_MIN,
@@ -55,21 +57,26 @@ pub fn conclusion(comparison: &Comparison) -> Conclusion {
     }
 }
 
-/// The answer, a table for each cell and the notes, for a terminal of this width or for a pipe. The tables have what changed, unless `has_all`.
+/// The answer and a row for each system, for a terminal of this width or for a pipe. `has_all` adds all figures and notes.
 pub fn text(comparison: &Comparison, width: Option<u16>, has_all: bool) -> String {
     let (tables, notes) = comparison.parts(has_all);
-    let tables = tables.iter().map(|(cell, layout)| format!("{cell}\n{}\n", render(layout, width)));
-    let notes = notes.iter().map(|text| paragraph(text, width));
-    format!("{}\n{}", paragraph(&comparison.answer(), width), tables.chain(notes).collect::<String>())
+    let mut text =
+        paragraph(&comparison.answer(), width) + "\n" + &render(&comparison.by_system(), width) + "\n";
+    text.extend(tables.iter().map(|(cell, layout)| format!("{cell}\n{}\n", render(layout, width))));
+    text.extend(notes.iter().map(|text| paragraph(text, width)));
+    text
 }
 
 /// The same as Markdown.
 pub fn markdown(comparison: &Comparison, has_all: bool) -> String {
     let (tables, notes) = comparison.parts(has_all);
-    let tables =
-        tables.iter().map(|(cell, layout)| format!("### {}\n\n{}\n", plain(cell), table_of_text(layout)));
-    let notes = notes.iter().map(|note| format!("- {}\n", plain(note)));
-    format!("**{}**\n\n{}", plain(&comparison.answer()), tables.chain(notes).collect::<String>())
+    let mut text =
+        format!("**{}**\n\n{}\n", plain(&comparison.answer()), table_of_text(&comparison.by_system()));
+    text.extend(
+        tables.iter().map(|(cell, layout)| format!("### {}\n\n{}\n", plain(cell), table_of_text(layout))),
+    );
+    text.extend(notes.iter().map(|note| format!("- {}\n", plain(note))));
+    text
 }
 
 /// The same for programs. A change is a share: 1 means twice as much.
@@ -101,7 +108,7 @@ pub fn json(comparison: &Comparison) -> Value {
         "answer": comparison.answer(),
         "worse": comparison.count(Change::Worse),
         "better": comparison.count(Change::Better),
-        "notes": comparison.notes(),
+        "notes": comparison.notes(true),
         "not_compared": comparison.left_out,
         "not_tested": comparison.gaps(),
         "figures": Vec::from_iter(comparison.figures.iter().map(figure)),
@@ -160,7 +167,7 @@ impl Comparison {
             self.figures.iter().filter(|it| it.change != Change::None).map(|it| (it, it.deciding())),
         );
         let unexplained =
-            Vec::from_iter(self.figures.iter().filter(|it| it.is_unexplained).map(|it| (it, &it.absolute)));
+            Vec::from_iter(self.figures.iter().filter(|it| it.is_unexplained).map(|it| (it, it.deciding())));
         let has_own = !own.is_empty();
         let of_systems = if own.iter().any(|(it, _)| it.relative.is_none()) {
             format!("independently of the {}, {}", self.hardware(), tally(own))
@@ -179,7 +186,7 @@ impl Comparison {
             (!absolute.is_empty())
                 .then(|| format!("of {} times and rates, {}", self.times().count(), tally(absolute))),
             (!is_named && !unexplained.is_empty())
-                .then(|| format!("no floor explains {} worse, {}", unexplained.len(), examples(unexplained))),
+                .then(|| format!("{} may be worse, {}", unexplained.len(), examples(unexplained))),
             Some(of_systems),
         ];
         // What decides the exit code comes first.
@@ -225,8 +232,11 @@ impl Comparison {
 
     /// The table of each cell with the floor first, and the sentences below them.
     fn parts(&self, has_all: bool) -> (Vec<(&str, Layout)>, Vec<String>) {
-        let (mut figures, folded): (Vec<_>, Vec<_>) =
-            self.figures.iter().partition(|it| has_all || it.is_news());
+        if !has_all {
+            let further = format!("--all shows all {} figures, and the thresholds.", self.figures.len());
+            return (Vec::new(), self.notes(false).into_iter().chain([further]).collect());
+        }
+        let mut figures = Vec::from_iter(&self.figures);
         figures.sort_by_cached_key(|it| (order(&it.cell), !it.is_of_floor(), &it.system, &it.quantity));
         let table = |figures: &[&Figure]| Layout {
             headings: HEADINGS.map(String::from).into(),
@@ -235,11 +245,7 @@ impl Comparison {
         };
         let mut cells = Vec::from_iter(figures.chunk_by(|a, b| a.cell == b.cell));
         cells.sort_by_key(|figures| figures.iter().map(|it| (it.change, !it.is_unexplained)).min());
-        let notes = (!cells.is_empty())
-            .then(|| self.caption())
-            .into_iter()
-            .chain(counted(&folded))
-            .chain(self.notes());
+        let notes = [self.caption()].into_iter().chain(self.notes(true));
         (cells.into_iter().map(|figures| (&figures[0].cell[..], table(figures))).collect(), notes.collect())
     }
 
@@ -274,8 +280,8 @@ impl Comparison {
         self.figures.iter().any(|figure| figure.relative.is_some())
     }
 
-    /// What the reader must know besides the table.
-    fn notes(&self) -> Vec<String> {
+    /// What the reader must know besides the table. `has_method` adds how the figures were compared.
+    fn notes(&self, has_method: bool) -> Vec<String> {
         let hardware = self.hardware();
         let of_floor = || self.times().filter(|it| it.is_of_floor() && it.quantity.nature() == Nature::Speed);
         let lacks_floor = !self.has_bases()
@@ -313,24 +319,17 @@ impl Comparison {
             "A ratio in turns changes by the geometric means of its rounds. Its interval holds for these two runs: another state of the {hardware} may favour another system."
         );
         let notes = [
-            self.figures.iter().any(|it| it.deciding().p_of_turns.is_some()).then_some(on_turns),
+            (has_method && self.figures.iter().any(|it| it.deciding().p_of_turns.is_some()))
+                .then_some(on_turns),
             on_floor,
             lacks_floor.then_some(without_floor),
             titled("Conditions of the second run", &self.scope().conditions),
-            self.figures.iter().any(is_batched).then_some(on_counts),
-            titled("Thresholds", &self.noise),
+            (has_method && self.figures.iter().any(is_batched)).then_some(on_counts),
+            titled("Thresholds", &self.noise).filter(|_| has_method),
             titled("Not compared", &self.left_out),
         ];
         notes.into_iter().flatten().collect()
     }
-}
-
-/// The figures that have no row, by their results.
-fn counted(folded: &[&Figure]) -> Option<String> {
-    let mut counts = BTreeMap::<_, usize>::new();
-    folded.iter().for_each(|it| *counts.entry(it.result(it.deciding())).or_default() += 1);
-    let counts = Vec::from_iter(counts.iter().map(|(result, count)| format!("{count} \"{result}\"")));
-    (!counts.is_empty()).then(|| format!("Further figures, which --all shows: {}.", counts.join(", ")))
 }
 
 impl Figure {
@@ -341,13 +340,6 @@ impl Figure {
 
     fn result(&self, shift: &Shift) -> &'static str {
         if !self.judges() && shift.finding.change() != Change::None { DIFFERS } else { shift.finding.name() }
-    }
-
-    /// Whether it has a row without `--all`. No other figure would show a change under overload.
-    fn is_news(&self) -> bool {
-        let has_moved =
-            [&self.absolute, self.deciding()].iter().any(|it| it.finding.change() != Change::None);
-        self.is_unexplained || has_moved && (self.judges() || self.quantity.is_single())
     }
 
     fn name(&self) -> String {
@@ -397,17 +389,22 @@ fn examples(mut changed: Vec<(&Figure, &Shift)>) -> String {
 /// A change with its interval, and the finding with the rounds that it needs.
 fn entries(shift: &Shift, figure: &Figure) -> [Entry; 2] {
     let is_count = figure.quantity.nature() == Nature::Cost;
-    let interval = shift.interval().filter(|_| figure.quantity.is_tested()).map(|it| &it.interval);
-    let interval =
-        interval.map(|it| format!("{:+.0} to {}", 100.0 * it.start().exp_m1(), percent(*it.end())));
     let needed = shift.finding.rounds().map(|needed| format!("needs {}", rounds(needed)));
     // Adding 0 removes the sign of a negative zero.
     let exact = format!("{:+.1} %", (1e3 * shift.value.exp_m1()).round() / 10.0 + 0.0);
     let value = if is_count && shift.value.is_finite() { exact } else { change(shift.value) };
     [
-        Entry { detail: interval.unwrap_or_default(), ..number(value) },
+        Entry { detail: interval(shift, figure), ..number(value) },
         Entry { detail: needed.unwrap_or_default(), ..word(figure.result(shift)) },
     ]
+}
+
+/// Empty for a figure that is not tested.
+fn interval(shift: &Shift, figure: &Figure) -> String {
+    let interval = shift.interval().filter(|_| figure.quantity.is_tested()).map(|it| &it.interval);
+    interval
+        .map(|it| format!("{:+.0} to {}", 100.0 * it.start().exp_m1(), percent(*it.end())))
+        .unwrap_or_default()
 }
 
 /// The logarithm of a ratio, in words.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use qlab_report::internal::{self, Conclusion, Network, read_any};
+use qlab_report::internal::{self, Conclusion, Conditions, Network, Preface, Setup, read_any};
 use serde_json::json;
 
 use super::{check_is_run, history, is_unchanged};
@@ -13,19 +13,18 @@ use crate::common::exit::{self, FAILED, UNKNOWN};
 use crate::common::flags::path;
 
 const HELP: &str = "\
-Each figure has its absolute change, which the host machine may have caused, and
-the change of its ratio to the floor of the same run. A test needs four rounds
-in each run, or three in turns.
+These figures decide: throughput under closed loads, p50 and p99 under open ones,
+capacity, outages, visibility, failures, and the counts of closed:1. A speed is
+compared as its ratio to the floor of the same run, which the host machine
+hardly moves. A test needs four rounds in each run, or three in turns.
 
-\"No change\" needs an interval within the threshold; otherwise the
-result is \"cannot tell\", with the rounds that would decide. Messages, bytes and
-syncs are compared without a threshold. Failed operations, unavailability,
-visibility and all other figures that --slo can bound are compared too.
+\"No change\" needs an interval within the threshold; otherwise the result is
+\"cannot tell\". --all shows every figure that --slo can bound.
 
 Exit code: 0 when every common row was tested and none is shown to be worse; 1
 when one is worse relative to the floor, in its failures, or in a count under
 closed:1; 2 when the command line is wrong; 3 when a row or a figure could not
-be tested, or when one is worse and no floor shows why.
+be tested, or when a large loss is not proven.
 
 Examples:
   qlab compare old/cells.csv new/cells.csv
@@ -41,13 +40,13 @@ pub struct CompareArgs {
     /// The second run.
     #[arg(value_parser = path())]
     after: PathBuf,
-    /// Compare the newest runs of this plan that two revisions of the git repository here have.
+    /// Compare the newest runs of this plan that two revisions of the git repository here have. Those in a folder `repeats` come last.
     #[arg(long, value_name = "NAME")]
     plan: Option<String>,
     /// The largest change of a time or a rate that means nothing [default: 11%].
     #[arg(long, value_name = "SHARE", value_parser = qlab_input::share)]
     threshold: Option<f64>,
-    /// Show every figure, also those that have not changed and those of which the runs cannot tell.
+    /// Show every figure, and not only one for each system.
     #[arg(long)]
     all: bool,
     /// Print one JSON object instead of the table.
@@ -60,21 +59,24 @@ pub struct CompareArgs {
 
 /// Prints the differences between two runs. Fails if something became worse.
 pub fn compare(args: &CompareArgs) -> anyhow::Result<ExitCode> {
-    let [(before, old_network), (after, new_network)] = match &args.plan {
+    let [(before, old_network, old_conditions), (after, new_network, new_conditions)] = match &args.plan {
         None => {
             [&args.before, &args.after]
                 .into_iter()
                 .filter(|it| it.is_dir())
                 .try_for_each(|it| check_is_run(it))?;
-            let read =
-                |path| read_any(path).and_then(|run| Network::read(&run.dir).map(|network| (run, network)));
+            let read = |path| {
+                let run = read_any(path)?;
+                let (network, conditions) = (Network::read(&run.dir)?, Conditions::read(&run.dir)?);
+                anyhow::Ok((run, network, conditions))
+            };
             [read(&args.before)?, read(&args.after)?]
         }
         Some(plan) => match history::pair(
             plan,
             [&args.before, &args.after].map(|it| it.to_string_lossy()).each_ref().map(|it| &it[..]),
         ) {
-            Ok(runs) => runs.map(|it| (it.run, it.network)),
+            Ok(runs) => runs.map(|it| (it.run, it.network, it.conditions)),
             Err(error) => return Ok(exit::usage(format!("{error:#}"))),
         },
     };
@@ -99,15 +101,18 @@ pub fn compare(args: &CompareArgs) -> anyhow::Result<ExitCode> {
             return Ok(ExitCode::from(UNKNOWN));
         }
     };
+    let setups = [(&before, &old_conditions), (&after, &new_conditions)];
+    let preface = Preface::of(setups.map(|(run, conditions)| Setup { manifest: &run.manifest, conditions }));
     print(&if args.json {
         let mut all = internal::json(&comparison);
+        preface.add_to(&mut all);
         (all["before"], all["after"]) =
             (json!(before.dir.to_string_lossy()), json!(after.dir.to_string_lossy()));
         format!("{all}\n")
     } else if args.markdown {
-        internal::markdown(&comparison, args.all)
+        preface.markdown() + &internal::markdown(&comparison, args.all)
     } else {
-        internal::text(&comparison, console::width(), args.all)
+        preface.text(console::width()) + &internal::text(&comparison, console::width(), args.all)
     })?;
     Ok(ExitCode::from(match internal::conclusion(&comparison) {
         Conclusion::NotWorse => 0,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context, anyhow, ensure};
-use qlab_report::internal::{Hardware, Network, Stored, of_contents};
+use qlab_report::internal::{Conditions, Hardware, Network, Stored, commit_under_test, of_contents};
 use qlab_report::run_dir::MANIFEST_FILE;
 use rayon::prelude::*;
 
@@ -15,6 +15,9 @@ use crate::common::console;
 const LISTED_MAX: usize = 30;
 /// Most commits that an error lists.
 const COMMITS_LISTED_MAX: usize = 5;
+
+/// The folder of results whose runs repeat published ones.
+const REPEATS: &str = "repeats";
 
 /// The folder of a run in a commit.
 struct Folder {
@@ -47,11 +50,23 @@ impl Folder {
         };
         let run = of_contents(Path::new(&place), &read)?;
         let network = (!run.manifest.hosts.is_empty()).then(|| Network::of_contents(&read)).flatten();
-        Ok(Stored { commit: self.commit.clone(), is_cut_off: false, run, network })
+        let (measured, conditions) =
+            (commit_under_test(&run).and_then(commit_of), Conditions::of_contents(&read));
+        Ok(Stored { commit: self.commit.clone(), is_cut_off: false, measured, run, conditions, network })
+    }
+
+    /// Whether it is in a folder `repeats`, beside the published runs.
+    fn is_repeat(&self) -> bool {
+        self.path.rsplit('/').nth(4) == Some(REPEATS)
     }
 }
 
-/// The newest run of a plan in each of two revisions. The first is of the same host machine or cluster as the second, if there is such a run.
+fn commit_of(revision: &str) -> Option<String> {
+    git(&["rev-parse", "--verify", "--quiet", "--end-of-options", &format!("{revision}^{{commit}}")]).ok()
+}
+
+/// The newest run of a plan in each of two revisions; a repeat only if there is no other. The first is of the same host machine or
+/// cluster as the second, if there is such a run.
 pub(super) fn pair(plan: &str, [before, after]: [&str; 2]) -> anyhow::Result<[Stored; 2]> {
     check_repository()?;
     let after = newest(plan, after, None)?;
@@ -59,15 +74,13 @@ pub(super) fn pair(plan: &str, [before, after]: [&str; 2]) -> anyhow::Result<[St
 }
 
 fn newest(plan: &str, revision: &str, like: Option<Hardware<'_>>) -> anyhow::Result<Stored> {
-    let commit =
-        git(&["rev-parse", "--verify", "--quiet", "--end-of-options", &format!("{revision}^{{commit}}")]);
-    let commit =
-        commit.map_err(|_| anyhow!("{revision:?} is no git revision here; {}", what_there_is(plan)))?;
+    let commit = commit_of(revision)
+        .ok_or_else(|| anyhow!("{revision:?} is no git revision here; {}", what_there_is(plan)))?;
     let files = git(&["ls-tree", "-r", "-z", "--full-tree", "--name-only", &commit])?;
     let folders = files.split('\0').filter_map(|file| Folder::of(&commit, file));
     let mut folders = Vec::from_iter(folders.filter(|folder| folder.is_of(plan)));
     let has_key = |folder: &Folder| like.is_some_and(|like| like.manifest.machine_key == folder.parts()[1]);
-    folders.sort_by_cached_key(|folder| (has_key(folder), folder.parts()[0].to_owned()));
+    folders.sort_by_cached_key(|folder| (has_key(folder), !folder.is_repeat(), folder.parts()[0].to_owned()));
     let mut other = None;
     for folder in folders.iter().rev() {
         if other.is_some() && !has_key(folder) {

@@ -20,6 +20,9 @@ it since the run before, which needs four rounds in each, and between two kinds
 of host machines a floor. A drift is a change over several runs. The answer says
 which runs were not compared.
 
+A run is named by the commit that it measured, if this repository has it, and
+otherwise by the one that stored it. Runs of one measured commit are repeats.
+
 Its exit code is 0 whatever it finds: qlab compare is the guard.
 
 Examples:
@@ -38,6 +41,9 @@ pub struct TrendArgs {
     /// Show the page in a browser.
     #[arg(long)]
     open: bool,
+    /// Show every figure, and not only one for each system.
+    #[arg(long)]
+    all: bool,
     /// Print one JSON object instead of the table, and write no page.
     #[arg(long, conflicts_with = "open")]
     json: bool,
@@ -54,7 +60,7 @@ pub fn trend(args: &TrendArgs) -> anyhow::Result<ExitCode> {
         print(&format!("{}\n", trend.json()))?;
         return Ok(ExitCode::SUCCESS);
     }
-    print(&trend.text(console::width()))?;
+    print(&trend.text(console::width(), args.all))?;
     let page = args.out.join(format!("trend-{}.html", args.plan));
     std::fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
     trend.write_page(&page)?;

@@ -45,9 +45,21 @@ pub(super) fn base<'a>(
             systems.into_iter().filter_map(|system| counterpart(cells.iter(), own, system)).find(is_known)
         }
         Some(setting) => with_setting(cells, own, setting),
-        None => counterpart(cells.iter(), own, floor_of(&own.system)),
+        None => counterpart(cells.iter(), own, floor_of(&own.system))
+            .or_else(|| floor_with_equal_load(cells, own)),
     };
     base.map(side).filter(|base| *base != side(own) && difference(*base, runs).is_none())
+}
+
+/// A plan may give each system its own list of rates, so that the floor's row for one of them has another name.
+fn floor_with_equal_load<'a>(cells: &'a [Cell], own: &Cell) -> Option<&'a Cell> {
+    let has_equal_load = |floor: &&Cell| {
+        let mut pairs = parameters(floor).into_iter().zip(parameters(own));
+        pairs.all(|(of_floor, own)| of_floor == own || matches!(own.0, "replicas" | "switches"))
+    };
+    let floors =
+        cells.iter().filter(|it| it.system == floor_of(&own.system) && it.place().cell == own.place().cell);
+    floors.filter(|it| it.plain_switches().is_empty()).find(has_equal_load)
 }
 
 /// Why the runs have not both measured this system in this cell with the same parameters; `None` if they have.

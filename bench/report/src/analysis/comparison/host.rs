@@ -8,10 +8,14 @@ use std::f64::consts::LN_2;
 
 use super::{Change, Figure, shift::Finding};
 use crate::analysis::{
-    quantity::{Nature, Quantity},
+    quantity::{Nature, PAUSE_NS, Quantity},
     ratios::floor_of,
 };
 use crate::spread::Spread;
+use crate::statistics::Estimate;
+
+/// A change of so many thresholds is large.
+const LARGE_THRESHOLDS: f64 = 2.0;
 
 /// For each figure of a floor, the logarithms of the factors by which it became worse in its cells.
 type Losses = BTreeMap<Quantity, Vec<f64>>;
@@ -39,6 +43,24 @@ fn of_host(floor: &Losses, own: &Quantity) -> Option<Spread> {
 }
 
 impl Figure {
+    /// Whether its ratio to the base is far worse, and would be shown to be if it were the only figure.
+    fn has_large_loss(&self) -> bool {
+        let Some((_, shift)) = &self.relative else { return false };
+        self.quantity.loss(shift.value) > LARGE_THRESHOLDS * self.threshold
+            && shift.interval().is_some_and(Estimate::is_significant)
+    }
+
+    /// Whether the base of its own cell has lost about as much, which says more than the floors of all cells do.
+    fn follows_base(&self) -> bool {
+        self.relative.as_ref().is_some_and(|(_, it)| self.quantity.loss(it.value) <= self.threshold)
+    }
+
+    /// Whether queues can explain the change of a wait. On a slower host they lengthen a short one by more than the floors show.
+    fn may_be_queueing(&self, change_of_host: f64) -> bool {
+        let [before, after] = self.absolute.medians();
+        change_of_host > self.threshold && (after - before).abs() <= PAUSE_NS
+    }
+
     fn judge(&mut self, of_host: Option<Spread>) {
         let (least, most) = of_host.map_or((0.0, 0.0), |it| (it.min.min(0.0), it.max.max(0.0)));
         let (quantity, shift) = (&self.quantity, &self.absolute);
@@ -57,10 +79,13 @@ impl Figure {
                     && shift.has_rounds()
                     && after.median > factor * before.max + quantity.slack();
             }
-            Nature::Wait if self.has_floor => self.change = beyond_host,
+            Nature::Wait if self.has_floor && !self.may_be_queueing(most.max(-least)) => {
+                self.change = beyond_host
+            }
             Nature::Wait | Nature::Speed => {
                 let is_open = self.relative.as_ref().is_none_or(|(_, it)| it.finding.rounds().is_some());
-                self.is_unexplained = is_open && beyond_host == Change::Worse;
+                self.is_unexplained = is_open
+                    && (beyond_host == Change::Worse && !self.follows_base() || self.has_large_loss());
             }
             Nature::Detail => {
                 self.is_unexplained =

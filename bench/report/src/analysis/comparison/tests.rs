@@ -66,7 +66,11 @@ fn a_slower_system_is_worse_and_the_same_one_has_no_change() {
             && first["relative"]["result"] == "worse",
         "{first}"
     );
-    assert_has(&markdown(&slower, false), &["| raft | throughput | 500 | 300 | -40 %<br>"]);
+    assert_has(
+        &markdown(&slower, false),
+        &["| raft | WORSE | throughput ÷ | saturated | -40 % | -41 to -39 % |"],
+    );
+    assert_has(&markdown(&slower, true), &["| raft | throughput | 500 | 300 | -40 %<br>"]);
     assert_eq!(compare(&run(5, 0.3, 1.0), &run(5, 0.5, 1.0)).unwrap().count(Change::Better), 1);
     assert!(compare(&run(5, 0.5, 1.0), &run(5, 0.5, 1.0)).unwrap().answer().starts_with("No change"));
     assert_eq!(
@@ -76,19 +80,19 @@ fn a_slower_system_is_worse_and_the_same_one_has_no_change() {
 }
 
 #[test]
-fn the_text_opens_with_what_changed_and_counts_the_rest() {
+fn the_text_opens_with_what_changed_and_has_a_row_for_each_system() {
     let mut runs = [run(5, 0.5, 1.0), run(5, 0.3, 1.0)];
     runs.iter_mut().flat_map(|run| &mut run.cells).for_each(|it| it.cpu_us_per_op = Some(it.round.into()));
     let comparison = compare(&runs[0], &runs[1]).unwrap();
     let [brief, all] = [false, true].map(|has_all| text(&comparison, None, has_all));
     assert!(
         brief.starts_with("Changed: relative to their bases, 1 worse")
-            && brief.contains(": 1 \"cannot tell\", "),
+            && brief.contains(&format!("--all shows all {} figures", comparison.figures.len())),
         "{brief}"
     );
     let rows =
         |text: &str| text.lines().filter(|it| it.starts_with("raft ") || it.starts_with(FLOOR)).count();
-    assert_eq!([rows(&brief), rows(&all)], [1, comparison.figures.len()]);
+    assert_eq!([rows(&brief), rows(&all)], [2, 2 + comparison.figures.len()]);
 }
 
 #[test]

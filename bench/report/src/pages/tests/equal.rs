@@ -84,9 +84,19 @@ fn every_figure_of_a_row_is_equal_in_all_outputs() {
     let csv: BTreeMap<String, String> =
         csv::Reader::from_path(out.join("table.csv")).unwrap().deserialize().next().unwrap().unwrap();
     let compared = json(&within(&run, &run, None).unwrap());
-    let trend =
-        Trend::of("a", &[Stored { commit: String::new(), is_cut_off: false, network: None, run }], false)
-            .json();
+    let trend = Trend::of(
+        "a",
+        &[Stored {
+            commit: String::new(),
+            is_cut_off: false,
+            measured: None,
+            conditions: Default::default(),
+            network: None,
+            run,
+        }],
+        false,
+    )
+    .json();
 
     let (rounds, latex, mut found) = (cells.each_ref().map(Round::of), exported("tex"), [0; 6]);
     for figure in Quantity::listed().flat_map(|it| it.each(&rounds[1])) {

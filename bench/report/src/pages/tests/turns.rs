@@ -174,6 +174,7 @@ fn three_rounds_in_turns_decide_a_comparison_unless_something_else_needs_a_test(
     );
     let courses = crate::analysis::trend::Courses::of(
         &[&before, &run(3, 9e4, 5.5e4), &run(3, 9e4, 5.1e4)].map(|run| (run, None)),
+        &[0, 1, 2],
     );
     assert!(courses.points.values().flatten().any(|it| it.drift.is_some_and(|it| it.is_own)));
     for (after, expected) in [

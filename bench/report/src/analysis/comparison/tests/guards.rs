@@ -116,14 +116,22 @@ fn the_floor_of_another_cell_explains_as_much_as_it_moved() {
     on_host(2.0, |_| (), Conclusion::NotWorse, "none is shown");
     on_host(0.5, |it| it.faults[0].unavailable_ns = Some(460 * MS), Conclusion::NotWorse, "none is shown");
     on_host(0.5, |it| it.faults[0].unavailable_ns = Some(600 * MS), Conclusion::Worse, "unavailable");
-    on_host(0.5, |it| it.throughput_per_s = Some(30.0), Conclusion::Unknown, "no floor explains 1 worse");
+    on_host(0.5, |it| it.throughput_per_s = Some(30.0), Conclusion::Unknown, "1 may be worse");
+    on_host(
+        0.5,
+        |it| it.visible_ns.p50 = Some(29 * MS),
+        Conclusion::Unknown,
+        "may be worse, namely visible p50",
+    );
+    on_host(1.0, |it| it.visible_ns.p50 = Some(29 * MS), Conclusion::Worse, "visible p50");
+    on_host(0.5, |it| it.visible_ns.p50 = Some(90 * MS), Conclusion::Worse, "visible p50");
 }
 
 #[test]
 fn a_base_that_says_nothing_about_the_host_machine_passes_no_slower_system() {
     let mut short_floor = run(5, 0.1, 1.0);
     short_floor.cells.retain(|it| it.system != FLOOR || it.round < 3);
-    check_runs(&run(5, 0.5, 1.0), &short_floor, Conclusion::Unknown, "no floor explains");
+    check_runs(&run(5, 0.5, 1.0), &short_floor, Conclusion::Unknown, "1 may be worse");
     let settings = |per_s| {
         run_of(
             (1..=5)
@@ -158,7 +166,7 @@ fn the_one_overload_of_a_search_is_shown_and_decides_nothing() {
         run_of(steps.chain([Cell { fault_schedule: Some("overload".into()), faults, ..searched(1e3, 90) }]))
     });
     let comparison = compare(&before, &after).unwrap();
-    let text = markdown(&comparison, false);
+    let text = markdown(&comparison, true);
     assert_has(&text, &["| overload | 1 | 0.250 | -75 % | differs |", "| undrained | 0 | 1 |"]);
     assert_eq!(conclusion(&comparison), Conclusion::NotWorse);
 }
