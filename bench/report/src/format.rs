@@ -8,6 +8,7 @@ pub mod clock;
 pub mod columns;
 pub(crate) mod conditions;
 pub(crate) mod congestion;
+pub(crate) mod costs;
 pub(crate) mod course;
 mod earlier_faults;
 pub(crate) mod extras;

@@ -2,6 +2,7 @@
 
 pub use crate::analysis::{
     comparison::{of_stored as compare_stored, within},
+    costs::CostComparison,
     differences::Setup,
     disturbance::{Disturbance, noise_share},
     interval::{TurnFigure, paired_turns, ratio_of_turns},
@@ -12,6 +13,7 @@ pub use crate::format::{
     by_site::{AtSite, SiteLoss},
     conditions::{Conditions, Probed, SYNC_NS_MIN},
     congestion::{CONGESTION, limiting_share},
+    costs::{COSTS_PATH, CostRow},
     extras::{Extras, Server},
     faults::has_struck,
     groups::{Busiest, GROUPS, NO_COMMON_ORDER},

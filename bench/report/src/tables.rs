@@ -6,6 +6,7 @@ pub(crate) mod campaign;
 pub(crate) mod capacity;
 pub(crate) mod comparison;
 mod congestion;
+mod costs;
 pub mod counters;
 pub mod fault_table;
 pub(crate) mod figures;

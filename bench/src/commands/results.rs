@@ -1,6 +1,7 @@
 //! The commands for stored results: `qlab report`, `qlab compare`, `qlab trend` and `qlab results`.
 
 mod compare;
+mod costs;
 mod history;
 mod trend;
 

@@ -130,3 +130,22 @@ fn a_run_that_was_killed_has_tables_a_page_and_an_export() {
         );
     }
 }
+
+#[test]
+fn costs_are_compared_between_revisions_and_files() {
+    let dir = temp_dir();
+    let script = r#"git init -q -b main .; commit
+        mkdir results; cp "$1" results/costs.csv; commit
+        sed -i 's/^1,raft,closed:1,0.0,6\./1,raft,closed:1,0.0,7./' results/costs.csv; commit
+        sed 's/rustc 1/rustc 2/' results/costs.csv > other.csv"#;
+    shell(dir.path(), script).arg(in_repository("bench/tests/releases/later/costs.csv")).end().exits(0);
+    let compare = |arguments: &str| qlab_in(dir.path(), &format!("compare --costs {arguments}"));
+
+    compare("HEAD~1 HEAD").exits(1).prints("messages/op of raft at closed:1, 0 % reads");
+    let gain = compare("HEAD HEAD~1 --json").exits(0).json();
+    assert!(gain["better"] == 1 && gain["worse"] == 0 && gain["figures"][0]["system"] == "raft", "{gain}");
+    compare("main results/costs.csv").exits(0).prints("None of 231 costs has changed.");
+    compare("main other.csv --markdown").exits(3).prints("Not compared: instructions");
+    compare("HEAD~2 HEAD").exits(2).says("HEAD~2 has no results/costs.csv");
+    compare("v9 HEAD").exits(2).says("neither a file nor a git revision");
+}

@@ -4,10 +4,12 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use qlab_report::internal::{self, Conclusion, Conditions, Network, Preface, Setup, read_any};
+use qlab_report::internal::{
+    self, Conclusion, Conditions, CostComparison, Network, Preface, Setup, read_any,
+};
 use serde_json::json;
 
-use super::{check_is_run, history, is_unchanged};
+use super::{check_is_run, costs, history, is_unchanged};
 use crate::common::console::{self, print};
 use crate::common::exit::{self, FAILED, UNKNOWN};
 use crate::common::flags::path;
@@ -21,6 +23,9 @@ hardly moves. A test needs four rounds in each run, or three in turns.
 \"No change\" needs an interval within the threshold; otherwise the result is
 \"cannot tell\". --all shows every figure that --slo can bound.
 
+With --costs, it compares results/costs.csv of two revisions, or two such files.
+The exit code is then 1 if a cost rose, and 3 if one could not be compared.
+
 Exit code: 0 when every common row was tested and none is shown to be worse; 1
 when one is worse relative to the floor, in its failures, or in a count under
 closed:1; 2 when the command line is wrong; 3 when a row or a figure could not
@@ -28,13 +33,14 @@ be tested, or when a large loss is not proven.
 
 Examples:
   qlab compare old/cells.csv new/cells.csv
-  qlab compare --plan nightly v1.0 HEAD --markdown";
+  qlab compare --plan nightly v1.0 HEAD --markdown
+  qlab compare --costs main results/costs.csv";
 
 /// Flags of `compare`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = HELP)]
 pub struct CompareArgs {
-    /// The first run: its folder or its cells.csv; with --plan, a git revision.
+    /// The first run: its folder or its cells.csv; with --plan or --costs, a git revision.
     #[arg(value_parser = path())]
     before: PathBuf,
     /// The second run.
@@ -43,6 +49,9 @@ pub struct CompareArgs {
     /// Compare the newest runs of this plan that two revisions of the git repository here have. Those in a folder `repeats` come last.
     #[arg(long, value_name = "NAME")]
     plan: Option<String>,
+    /// Compare the tables of costs per operation, which have no noise, instead of runs.
+    #[arg(long, conflicts_with_all = ["plan", "threshold"])]
+    costs: bool,
     /// The largest change of a time or a rate that means nothing [default: 11%].
     #[arg(long, value_name = "SHARE", value_parser = qlab_input::share)]
     threshold: Option<f64>,
@@ -59,6 +68,9 @@ pub struct CompareArgs {
 
 /// Prints the differences between two runs. Fails if something became worse.
 pub fn compare(args: &CompareArgs) -> anyhow::Result<ExitCode> {
+    if args.costs {
+        return compare_costs(args);
+    }
     let [(before, old_network, old_conditions), (after, new_network, new_conditions)] = match &args.plan {
         None => {
             [&args.before, &args.after]
@@ -114,9 +126,29 @@ pub fn compare(args: &CompareArgs) -> anyhow::Result<ExitCode> {
     } else {
         preface.text(console::width()) + &internal::text(&comparison, console::width(), args.all)
     })?;
-    Ok(ExitCode::from(match internal::conclusion(&comparison) {
+    Ok(exit_code(internal::conclusion(&comparison)))
+}
+
+fn compare_costs(args: &CompareArgs) -> anyhow::Result<ExitCode> {
+    let (before, after) = match (costs::read(&args.before), costs::read(&args.after)) {
+        (Ok(before), Ok(after)) => (before, after),
+        (Err(error), _) | (_, Err(error)) => return Ok(exit::usage(format!("{error:#}"))),
+    };
+    let comparison = CostComparison::of(&before, &after);
+    print(&if args.json {
+        format!("{}\n", comparison.json())
+    } else if args.markdown {
+        comparison.markdown(args.all)
+    } else {
+        comparison.text(console::width(), args.all)
+    })?;
+    Ok(exit_code(comparison.conclusion()))
+}
+
+fn exit_code(conclusion: Conclusion) -> ExitCode {
+    ExitCode::from(match conclusion {
         Conclusion::NotWorse => 0,
         Conclusion::Worse => FAILED,
         Conclusion::Unknown => UNKNOWN,
-    }))
+    })
 }

@@ -61,7 +61,7 @@ impl Folder {
     }
 }
 
-fn commit_of(revision: &str) -> Option<String> {
+pub(super) fn commit_of(revision: &str) -> Option<String> {
     git(&["rev-parse", "--verify", "--quiet", "--end-of-options", &format!("{revision}^{{commit}}")]).ok()
 }
 

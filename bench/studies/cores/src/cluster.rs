@@ -23,6 +23,28 @@ pub(crate) const SEED: u64 = 7;
 /// Messages share blocks of this size, as received datagrams do.
 const BLOCK_BYTES: usize = 64 << 10;
 
+/// The work of all replicas.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Counts {
+    /// Among the replicas, and with the client.
+    pub messages: u64,
+    /// Those of the messages.
+    pub message_bytes: u64,
+    /// Bursts that wait for a record of their own.
+    pub syncs: u64,
+    /// Those of all records.
+    pub record_bytes: u64,
+    /// Made or verified.
+    pub signatures: u64,
+}
+
+impl Counts {
+    const fn add_message(&mut self, bytes: usize) {
+        self.messages += 1;
+        self.message_bytes += bytes as u64;
+    }
+}
+
 /// The replicas of any system.
 pub(crate) trait Cluster {
     fn leader(&self) -> Option<NodeId>;
@@ -35,6 +57,8 @@ pub(crate) trait Cluster {
 
     /// Passes each frame of answers to `take`, with its replica and its connection.
     fn take_answers(&mut self, take: &mut dyn FnMut(NodeId, usize, &[u8]));
+
+    fn counts(&self, now: Time) -> Counts;
 }
 
 pub(crate) struct Typed<S: System> {
@@ -43,6 +67,8 @@ pub(crate) struct Typed<S: System> {
     in_flight: Vec<(NodeId, NodeId, Bytes)>,
     block: BytesMut,
     journal: Vec<u8>,
+    /// Without the signatures, which the cores count.
+    counts: Counts,
 }
 
 struct Node<S: System> {
@@ -74,7 +100,13 @@ impl<S: System> Typed<S> {
             node
         };
         let nodes = members.iter().map(node).collect();
-        Self { nodes, in_flight: Vec::new(), block: BytesMut::new(), journal: Vec::new() }
+        Self {
+            nodes,
+            in_flight: Vec::new(),
+            block: BytesMut::new(),
+            journal: Vec::new(),
+            counts: Counts::default(),
+        }
     }
 }
 
@@ -85,10 +117,12 @@ impl<S: System> Cluster for Typed<S> {
 
     fn request(&mut self, link: usize, to: NodeSet, request: &Request, proof: &Bytes) {
         let (Request::Write(batch) | Request::Read(batch)) = request;
+        let frame_bytes = request.to_bytes().len() + proof.len();
         for Node { id, inputs, links, .. } in &mut self.nodes {
             if to.contains(*id) {
                 let ticket = Ticket(link as u64);
                 inputs.push_back(Input::Request { ticket, request: request.clone(), proof: proof.clone() });
+                self.counts.add_message(frame_bytes);
             }
             if to.contains(*id) || S::EVERY_REPLICA_ANSWERS {
                 links.routes.extend(batch.bursts().map(|burst| (burst.session, link)));
@@ -106,12 +140,15 @@ impl<S: System> Cluster for Typed<S> {
             let burst = inputs.drain(..inputs.len().min(BURST_INPUTS_MAX));
             replica.burst((now, WallTime(now.0)), replica.driver().last(), burst, |_| {});
             replica.driver().records().for_each(|(_, record)| record.encode(&mut self.journal));
+            self.counts.syncs += u64::from(replica.driver().awaited() > replica.driver().durable());
+            self.counts.record_bytes += self.journal.len() as u64;
             black_box(&mut self.journal).clear();
             for Outgoing { to, message, .. } in replica.driver_mut().take_sends() {
                 if self.block.capacity() < BLOCK_BYTES / 8 {
                     self.block.reserve(BLOCK_BYTES);
                 }
                 message.encode(&mut self.block);
+                self.counts.add_message(self.block.len());
                 self.in_flight.push((*id, to, self.block.split().freeze()));
             }
             node.serve(now);
@@ -121,9 +158,17 @@ impl<S: System> Cluster for Typed<S> {
     fn take_answers(&mut self, take: &mut dyn FnMut(NodeId, usize, &[u8])) {
         for Node { id, links, .. } in &mut self.nodes {
             for (link, frames) in links.frames.iter_mut().enumerate() {
-                frames.take().for_each(|frame| take(*id, link, &frame));
+                for frame in frames.take() {
+                    self.counts.add_message(frame.len());
+                    take(*id, link, &frame);
+                }
             }
         }
+    }
+
+    fn counts(&self, now: Time) -> Counts {
+        let readings = self.nodes.iter().map(|node| node.replica.driver().core().readings(now));
+        Counts { signatures: readings.filter_map(|it| it.signatures).sum(), ..self.counts }
     }
 }
 

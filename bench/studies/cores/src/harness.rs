@@ -7,7 +7,7 @@ use bytes::Bytes;
 use qlab_kernel::limits::SESSION_WINDOW;
 use qlab_kernel::{NodeId, NodeSet, Time};
 use qlab_keys::Prover;
-use qlab_loadgen::arrivals::Load;
+use qlab_loadgen::arrivals;
 use qlab_loadgen::driver::{Action, Counters, Driver, DriverConfig, Retry};
 use qlab_loadgen::keys::KeyDistribution;
 use qlab_loadgen::mix::{Class, Mix};
@@ -21,7 +21,7 @@ use qlab_node::with_system;
 use qlab_parts::Votes;
 use qlab_system::{Keys, System};
 
-use crate::cluster::{Cluster, LINKS, SEED, Typed};
+use crate::cluster::{Cluster, Counts, LINKS, SEED, Typed};
 use crate::keys;
 
 /// The time of a message, and of a sync.
@@ -39,6 +39,17 @@ pub fn systems() -> impl Iterator<Item = &'static str> {
     NAMES.iter().copied().filter(|name| with_system!(*name, S => S::ABOUT.keys) != Some(Keys::Nothing))
 }
 
+/// A closed loop.
+#[derive(Clone, Copy, Debug)]
+pub struct Load {
+    /// All are equally likely.
+    pub keys: u32,
+    /// The operations under way.
+    pub outstanding: u32,
+    /// The share of reads.
+    pub read_fraction: f64,
+}
+
 /// What a meter has counted while the replicas ran, and the operations that were answered meanwhile.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Cost {
@@ -51,6 +62,12 @@ impl Cost {
     #[must_use]
     pub fn per_operation(self) -> f64 {
         self.metered as f64 / self.operations as f64
+    }
+
+    /// Those that were answered.
+    #[must_use]
+    pub const fn operations(self) -> u64 {
+        self.operations
     }
 }
 
@@ -76,11 +93,17 @@ pub struct Harness {
 }
 
 impl Harness {
+    /// [`Self::under`] a load with half reads.
+    #[must_use]
+    pub fn start(system: &str, keys: u32, outstanding: u32, meter: fn() -> u64) -> Self {
+        Self::under(system, Load { keys, outstanding, read_fraction: 0.5 }, meter)
+    }
+
     /// Starts one of the [`systems`], writes all keys, and begins the load. Registers that are written once get fresh keys instead.
     /// `meter` reads a quantity that never falls.
     #[must_use]
-    pub fn start(system: &str, keys: u32, outstanding: u32, meter: fn() -> u64) -> Self {
-        with_system!(system, S => Self::of::<S>(keys, outstanding, meter)).expect("the system is built in")
+    pub fn under(system: &str, load: Load, meter: fn() -> u64) -> Self {
+        with_system!(system, S => Self::of::<S>(load, meter)).expect("the system is built in")
     }
 
     /// Runs until at least so many further operations are answered.
@@ -97,7 +120,13 @@ impl Harness {
         std::mem::take(&mut self.cost)
     }
 
-    fn of<S: System + 'static>(keys: u32, outstanding: u32, meter: fn() -> u64) -> Self {
+    /// What the replicas have done since their start.
+    #[must_use]
+    pub fn counts(&self) -> Counts {
+        self.cluster.counts(self.now)
+    }
+
+    fn of<S: System + 'static>(load: Load, meter: fn() -> u64) -> Self {
         let (config, members, now) =
             (S::Config::default(), NodeSet::first(S::ABOUT.replicas as usize), Time(1));
         let voting = S::client_rules(&config, members.len()).map(|rules| {
@@ -109,7 +138,7 @@ impl Harness {
             cluster: Box::new(Typed::<S>::new(members, now)),
             members,
             rotates_leader: S::rotates_leader(&config),
-            client: client(S::ABOUT.keys, keys, outstanding),
+            client: client(S::ABOUT.keys, load),
             voting,
             now,
             meter,
@@ -120,21 +149,27 @@ impl Harness {
     }
 
     fn begin_load(&mut self, kind: Keys) {
-        let elected = self.now + TIMEOUT;
-        while self.now < elected {
-            self.now = self.now + STEP;
-            self.cluster.step(self.now);
-        }
-        self.client.advance(self.now.0);
+        self.rest();
         (0..LINKS).for_each(|link| self.client.link_up(link));
         self.run_until(Driver::is_ready);
         if kind != Keys::WriteOnce {
             self.client.begin_sweep(Class::Write, SWEEP_OUTSTANDING);
             self.run_until(Driver::is_done);
+            self.rest();
         }
         // No latency is needed, so the window is empty.
         self.client.begin_load(self.now.0, Window { start_ns: self.now.0, end_ns: self.now.0 }, 1);
         self.take_cost();
+    }
+
+    /// Lets the replicas elect a leader, or spread what was written.
+    fn rest(&mut self) {
+        let end = self.now + TIMEOUT;
+        while self.now < end {
+            self.now = self.now + STEP;
+            self.cluster.step(self.now);
+        }
+        self.client.advance(self.now.0);
     }
 
     fn run_until(&mut self, is_done: impl Fn(&Driver) -> bool) {
@@ -160,10 +195,16 @@ impl Harness {
     fn step(&mut self) {
         self.send();
         self.now = self.now + STEP;
+        self.step_replicas();
+        self.receive();
+    }
+
+    /// Valgrind counts the instructions of the function with this name.
+    #[inline(never)]
+    fn step_replicas(&mut self) {
         let before = (self.meter)();
         self.cluster.step(self.now);
         self.cost.metered += (self.meter)() - before;
-        self.receive();
     }
 
     fn send(&mut self) {
@@ -197,8 +238,9 @@ impl Harness {
     }
 }
 
-fn client(kind: Keys, keys: u32, outstanding: u32) -> Driver {
-    let (load, mix) = (Load::Closed { outstanding }, Mix::reads(0.5).expect("that is a share"));
+fn client(kind: Keys, Load { keys, outstanding, read_fraction }: Load) -> Driver {
+    let (load, mix) =
+        (arrivals::Load::Closed { outstanding }, Mix::reads(read_fraction).expect("that is a share"));
     let distribution =
         if kind == Keys::WriteOnce { KeyDistribution::Fresh } else { KeyDistribution::Uniform };
     let config = DriverConfig {

@@ -1,7 +1,7 @@
-//! What an operation costs in the core of each built-in system: its time in `cargo bench`, and its allocations in a test.
+//! What an operation costs in the core of each built-in system: its time in `cargo bench`, and its counts in `results/costs.csv`.
 //!
 //! The replicas of a system run in one thread, with default options and real keys. The load generator's driver offers a closed loop over
-//! 16 connections: values of 256 bytes, half reads, and one operation in each request. Time is virtual, so every run does the same work.
+//! 16 connections: values of 256 bytes, and one operation in each request. Time is virtual, so every run does the same work.
 //!
 //! The cost is that of all replicas together: decoding, protocol, state machine, and the encoding of records, messages and answers. The
 //! client, the transport and the journal do not count. The client checks each answer, but not the history.
@@ -25,4 +25,6 @@ mod keys;
 #[doc(hidden)]
 pub use benchmark::benchmark;
 #[doc(hidden)]
-pub use harness::{Cost, Harness, systems};
+pub use cluster::Counts;
+#[doc(hidden)]
+pub use harness::{Cost, Harness, Load, systems};
