@@ -3,6 +3,10 @@
 //! An entry costs the same signatures, syncs and messages however few requests it has. So while entries are in flight, the next one waits
 //! for requests: see `batch_deadline`. That decides only when a primary proposes, on which no point of the safety argument depends. The wait
 //! ends at the latest when the entries in flight are executed, as with a window of one entry.
+//!
+//! While they are stalled, the wait is much longer. A further entry could not be executed before them, and a window of tiny entries would
+//! make the next view change expensive: each has a certificate in the votes, and is prepared again. Requests that backups demand
+//! do not wait so long.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,6 +26,8 @@ const SHARING_REQUESTS_MIN: usize = 16;
 const SHARING_REQUESTS_MAX: usize = 512;
 /// An entry waits one batch delay for each of so many parts of the window that is in use.
 const WINDOW_PARTS: usize = 8;
+/// An entry is stalled after one of so many parts of the view timeout. That is three round trips if the timeout is twelve, and two are usual.
+const STALL_PARTS: u32 = 4;
 /// How long after its pre-prepare the commit of an entry may wait for the messages of the next entry.
 const COMMIT_DELAY: Duration = Duration::from_millis(2);
 
@@ -75,10 +81,14 @@ impl Pbft {
         let oldest = self
             .backlog
             .oldest_waiting()
-            .filter(|_| gathers && self.may_propose() && !self.backlog.fills(self.config.entry_bytes));
+            .filter(|_| gathers && self.may_propose() && !self.backlog.fills(self.config.entry_bytes))?;
         // Entries pile up because processors are busy, or because replicas are distant. Only the latter have a large window.
         let delays = in_flight.div_ceil(self.config.window_entries.div_ceil(WINDOW_PARTS) as u64);
-        oldest.map(|at| at + self.config.batch_delay * delays as u32)
+        let due = oldest + self.config.batch_delay * delays as u32;
+        let proposed_at = self.slots.oldest_after(self.answered(), self.view);
+        let is_stalled = proposed_at.is_some_and(|at| at + self.config.view_timeout / STALL_PARTS <= due);
+        // The timers of backups run for a demanded request.
+        Some(if is_stalled && !self.relaying.has_confirmed() { due + self.config.view_timeout } else { due })
     }
 
     fn has_window(&self) -> bool {

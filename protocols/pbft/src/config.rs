@@ -21,7 +21,8 @@ pub struct Config {
     /// See [`Authentication`].
     pub authentication: Authentication,
     /// How long an entry, or a request that the primary must order, may wait for execution before a backup votes for the next view.
-    /// The timeout doubles with each view change until a view lasts for at least the whole timeout (OSDI '99 §4.5.2).
+    /// The timeout doubles with each view change until a view lasts for at least the whole timeout (OSDI '99 §4.5.2). It should
+    /// be at least 12 round trips.
     #[serde(rename = "view_timeout_ms", deserialize_with = "millis")]
     pub view_timeout: Duration,
     /// Interval between status messages, in which a replica reports its progress so that peers send what it lacks.
@@ -31,7 +32,8 @@ pub struct Config {
     pub batching: bool,
     /// How long a request waits for others to share its entry, while another entry is in flight. An entry costs every replica signatures
     /// and messages, however many requests it has. An idle primary proposes at once.
-    /// The wait is this long for each eighth of `window_entries` in flight, and at most for each entry.
+    /// The wait is this long for each eighth of `window_entries` in flight, and at most for each entry. While an entry is stalled, it is
+    /// one `view_timeout_ms` longer.
     #[serde(rename = "batch_delay_ms", deserialize_with = "millis")]
     pub batch_delay: Duration,
     /// Whether a replica executes the last entry before it is committed, as soon as its certificate is durable (OSDI '99 §5.1).

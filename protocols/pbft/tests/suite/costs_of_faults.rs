@@ -4,10 +4,10 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use qlab_kernel::{NodeId, Term, Wire};
-use qlab_pbft::Message;
+use qlab_kernel::{Index, NodeId, Term, Wire};
+use qlab_pbft::{Config, Message};
 
-use crate::world::{SECOND, World, clients, config};
+use crate::world::{SECOND, World, clients, config, lose};
 
 /// Sums a measure over all messages from now on. The links of `cut` lose everything.
 fn tally(world: &mut World, cut: Option<u16>, measure: fn(&Message) -> usize) -> Rc<Cell<usize>> {
@@ -120,4 +120,21 @@ fn a_backup_that_left_its_view_alone_does_not_send_its_whole_vote_for_ever() {
         "an idle cluster sends {} bytes per second, 30 s after the fault",
         bytes.get()
     );
+}
+
+/// Each entry would be in the votes of the next view change, and be prepared again.
+#[test]
+fn a_stalled_primary_does_not_fill_its_window_with_tiny_entries() {
+    let mut world = World::new(Config { window_entries: 64, ..config() });
+    lose(&mut world, |_, _, message| matches!(message, Message::Commit { .. }));
+    for _ in 0..40 {
+        world.write_to(0, 0);
+        world.settle();
+        world.pass(Duration::from_millis(10));
+    }
+    let proposed = (1..=40).filter(|seq| world.core(0).accepted_at(Index(*seq)).is_some()).count();
+    assert!((13..=16).contains(&proposed), "{proposed} entries, where 13 fit before the stall is known");
+
+    lose(&mut world, |_, _, _| false);
+    world.run_until(SECOND, |world| world.commands(1) == 40);
 }
