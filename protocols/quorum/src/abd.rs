@@ -30,9 +30,11 @@
 //! 5. If a read quorum holds no tag, no write of the key had been acknowledged when the read began. The key is absent.
 //! 6. Messages may be lost, delayed or duplicated: unanswered requests are sent again, round numbers are never reused, and
 //!    stores are idempotent by tag.
-//! 7. A coordinator remembers a large version once an operation has ended with it, so a write quorum holds it or a higher one. While
-//!    that is its own version, a read asks only for tags. A replica reports at least its durable tag. If no tag of a read quorum is
-//!    higher, the read meets both conditions of point 3 and returns that version. Otherwise it begins again, and asks for versions.
+//! 7. A read whose coordinator holds a large version durably asks only for tags. A replica reports at least its durable tag, and that of a
+//!    large value only once it is durable. If a tag is higher, the read begins again, and asks for versions. Otherwise the coordinator's
+//!    version is the highest of a read quorum, and an equal tag shows as much as the version would (point 1), so point 4 applies. The
+//!    coordinator also remembers the large version with which an operation has ended. A write quorum holds that *settled* one or a
+//!    higher one, so a read of it needs no write-back, and the coordinator's own copy need not be durable.
 //! 8. A read need not write back a large version that its coordinator is already storing. It ends with that operation, when a write
 //!    quorum holds the version, as point 3 requires. It keeps its own timer, and sends the version itself if requests may be lost.
 //! 9. While a read asks for the versions of a large value, further ones of that key wait, and then share one operation. It begins
@@ -71,8 +73,8 @@
 //!
 //! A write costs two round trips and one sync; a stable leader needs one round trip and one sync. A read without contention costs
 //! one round trip and no sync, and relies on no leader and no clock. With majority quorums, a slow or failed minority interrupts
-//! nothing, because there is no leader to elect. A read fetches a value from each replica. From 4 KiB on, a
-//! coordinator does so only once after each write, and then compares tags. If it meets a new write, that costs a further round trip.
+//! nothing, because there is no leader to elect. A read fetches a value from each replica. From 4 KiB on, it compares
+//! tags instead. If it meets a write that its coordinator lacks, that costs a further round trip.
 //!
 //! Deleted keys keep their tags for ever, in memory and on disk, because another replica may still hold an older value. A restart
 //! of a replica expires its sessions. A replica remembers at most [`SESSIONS_MAX`](qlab_kernel::limits::SESSIONS_MAX) sessions,

@@ -12,7 +12,7 @@ use super::operation::{CommandKind, Operation, Phase};
 use super::tag::{Tag, Version};
 
 /// Smaller values cost less than the round trip that a comparison of tags may add.
-const COMPARED_BYTES_MIN: Knob = Knob { usual: 4 << 10, tiny: 1 };
+pub(super) const COMPARED_BYTES_MIN: Knob = Knob { usual: 4 << 10, tiny: 1 };
 
 impl Abd {
     /// First phase of a write.
@@ -62,32 +62,47 @@ impl Abd {
     /// First phase of a read.
     pub(super) fn begin_read(&mut self, now: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
         let key = self.scratch.copy(key);
-        let held = self.held(&key);
-        let own = &held.0;
-        if own.value_bytes() < COMPARED_BYTES_MIN.get() || self.settled.get(&key[..]) != Some(&own.tag) {
-            return self.fetch(now, client, key, held, effects);
+        let (own, lsn) = self.held(&key);
+        if own.value_bytes() < COMPARED_BYTES_MIN.get()
+            || lsn > self.durable && !self.is_settled(&key, own.tag)
+        {
+            return self.fetch(now, client, key, (own, lsn), effects);
         }
-        let (tag, phase) = (own.tag, Phase::Comparing { settled: held.0, answered: NodeSet::EMPTY });
+        let tag = own.tag;
+        let phase = Phase::Comparing { own, answered: NodeSet::EMPTY, holders: NodeSet::EMPTY };
         let round = self.begin(now, Operation { client, key, kind: CommandKind::Get, phase });
         self.compare_tag(now, self.seat.me, round, tag, effects);
     }
 
+    /// Whether a write quorum is known to hold this tag of a large value, or a higher one.
+    fn is_settled(&self, key: &[u8], tag: Tag) -> bool {
+        self.settled.get(key).is_some_and(|settled| *settled >= tag)
+    }
+
     /// **When a read fetches no value**: see point 7.
     fn compare_tag(&mut self, now: Time, from: NodeId, asked: u64, tag: Tag, effects: &mut Effects<Self>) {
-        let Some(Operation { client, key, phase: Phase::Comparing { settled, answered }, .. }) =
+        let Some(Operation { client, key, phase: Phase::Comparing { own, answered, holders }, .. }) =
             self.operations.get_mut(asked)
         else {
             return;
         };
         answered.insert(from);
-        if mutant!(tag > settled.tag, "abd: a read ignores a higher tag than its settled one", false) {
+        if tag == own.tag {
+            holders.insert(from);
+        }
+        if mutant!(tag > own.tag, "abd: a read ignores a higher tag than its settled one", false) {
             let (client, key) = (*client, key.clone());
             self.operations.remove(asked);
             let held = self.held(&key);
             self.fetch(now, client, key, held, effects);
         } else if answered.len() >= self.quorums.read {
-            let version = std::mem::take(settled);
-            self.conclude(asked, version, effects);
+            let (key, version, holders) = (key.clone(), std::mem::take(own), *holders);
+            if holders.len() >= self.quorums.write || self.is_settled(&key, version.tag) {
+                self.conclude(asked, version, effects);
+            } else {
+                self.write_backs += 1;
+                self.store(now, asked, version, holders, effects);
+            }
         }
     }
 

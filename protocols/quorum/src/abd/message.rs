@@ -24,7 +24,7 @@ pub enum Step {
     ToldTag {
         /// Round of the request.
         round: u64,
-        /// The tag held, durable or not: the writer may choose a higher one in either case.
+        /// The tag held. That of a large value is durable. Others need not be: the writer may choose a higher one in either case.
         tag: Tag,
     },
     /// First phase of a read: asks for the version of a register.

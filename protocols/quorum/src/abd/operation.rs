@@ -29,8 +29,8 @@ pub(crate) enum Phase {
     AskingTag { value: Option<Bytes>, answered: NodeSet, highest: Tag },
     /// First phase of a read: `highest` is the latest version reported so far, and `holders` are the replicas that hold it.
     Asking { answered: NodeSet, highest: Version, holders: NodeSet },
-    /// First phase of a read whose coordinator has a settled version: no tag reported so far is higher.
-    Comparing { settled: Version, answered: NodeSet },
+    /// First phase of a read whose coordinator has the large version `own`: no tag reported so far is higher, and `holders` have this one.
+    Comparing { own: Version, answered: NodeSet, holders: NodeSet },
     /// Second phase: the replicas in `stored` hold the version or a later one.
     Storing { version: Version, stored: NodeSet },
 }

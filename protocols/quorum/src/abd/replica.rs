@@ -4,14 +4,22 @@ use bytes::Bytes;
 use qlab_kernel::{Effects, Lsn, NodeId, mutant};
 
 use super::Abd;
+use super::coordinator::COMPARED_BYTES_MIN;
 use super::message::Step;
 use super::record::{Record, item_bytes};
-use super::tag::Version;
+use super::tag::{Tag, Version};
 
 impl Abd {
     pub(super) fn on_ask_tag(&mut self, from: NodeId, round: u64, key: &[u8]) {
-        // Early: if a crash loses this tag, the writer has chosen a higher one all the same.
-        self.outbox.early(from, Step::ToldTag { round, tag: self.registers.tag(key) });
+        let (tag, awaited) = match self.registers.get(key) {
+            Some(held) if held.version.value_bytes() >= COMPARED_BYTES_MIN.get() => {
+                (held.version.tag, held.lsn)
+            }
+            // Only a write relies on this tag. If a crash loses it, the writer has chosen a higher one all the same.
+            Some(held) => (held.version.tag, Lsn::ZERO),
+            None => (Tag::ZERO, Lsn::ZERO),
+        };
+        self.send_after(from, awaited, Step::ToldTag { round, tag });
     }
 
     pub(super) fn on_ask(&mut self, from: NodeId, round: u64, key: &[u8]) {

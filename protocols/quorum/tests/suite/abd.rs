@@ -55,7 +55,7 @@ fn a_read_without_contention_takes_one_round_trip_and_no_sync() {
 }
 
 #[test]
-fn a_large_value_is_fetched_once_after_each_write() {
+fn a_large_value_is_fetched_only_by_a_coordinator_that_lacks_it() {
     let (mut cluster, fetched) = (cluster(), Rc::new(Cell::new(0)));
     let counted = Rc::clone(&fetched);
     cluster.network = Box::new(move |_, _, message: Message| {
@@ -68,12 +68,31 @@ fn a_large_value_is_fetched_once_after_each_write() {
         fetched.take()
     };
     write(&mut cluster, 0, 6, &[1; 4096]);
-    assert_eq!([1, 2, 3].map(|sequence| read(&mut cluster, sequence, &[1; 4096])), [2, 0, 0]);
+    assert_eq!([1, 2, 3].map(|sequence| read(&mut cluster, sequence, &[1; 4096])), [0, 0, 0]);
+    cluster.members[1].restart();
+    cluster.settle();
+    assert_eq!(read(&mut cluster, 3, &[1; 4096]), 0, "a restart has cost no copy");
     // The reader misses the next write.
     cluster.disconnected.insert(NodeId(1));
     write(&mut cluster, 0, 7, &[2; 4096]);
     cluster.disconnected.remove(NodeId(1));
     assert_eq!([4, 5].map(|sequence| read(&mut cluster, sequence, &[2; 4096])), [2, 0]);
+}
+
+#[test]
+fn equal_tags_of_a_large_value_end_a_read_only_once_they_are_durable() {
+    let mut cluster = cluster();
+    open(&mut cluster, 0, 7);
+    cluster.members[0].ask(7, 1, put(&[1; 4096]));
+    deliver_all(&mut cluster);
+    cluster.members[1].sync();
+    cluster.members[1].ask(8, 1, GET);
+    deliver_all(&mut cluster);
+    assert!(cluster.members[1].take_answers().is_empty(), "only one disk holds the value");
+    cluster.members[2].sync();
+    deliver_all(&mut cluster);
+    assert_eq!(cluster.members[1].take_answers().len(), 1);
+    assert_eq!(cluster.members[1].counter("write_backs"), 0);
 }
 
 #[test]
@@ -99,7 +118,10 @@ fn reads_share_the_write_back_of_a_large_value() {
 #[test]
 fn reads_of_a_large_value_that_wait_for_another_share_one_fetch() {
     let (mut cluster, fetched) = (cluster(), Rc::new(Cell::new(0)));
+    write(&mut cluster, 0, 5, &[0; 4096]);
+    cluster.disconnected.insert(NodeId(1));
     write(&mut cluster, 0, 6, &[1; 4096]);
+    cluster.disconnected = NodeSet::EMPTY;
     let counted = Rc::clone(&fetched);
     cluster.network = Box::new(move |from, _, message: Message| {
         let told = message.steps.iter().filter(|step| from == NodeId(0) && matches!(step, Step::Told { .. }));
