@@ -5,7 +5,7 @@ pub use crate::analysis::{
     costs::CostComparison,
     differences::Setup,
     disturbance::{Disturbance, noise_share},
-    interval::{TurnFigure, paired_turns, ratio_of_turns},
+    interval::{TurnFigure, paired_turns, ratio_of_rounds, ratio_of_turns},
     quantity::{Better, Quantity, Round},
     selection::select,
 };

@@ -11,12 +11,15 @@ use std::process::Command;
 use crate::{End, entries, hosts, in_repository, printed_in, shell, temp_dir};
 
 /// Makes the folder in which the commands of a document run: a repository with two revisions, each of which adds one of the pair of
-/// sample runs, the scenarios, and a user's nodes. `$1` is the root of this repository.
+/// sample runs, the table of costs, the scenarios, and a user's nodes. A tag stands for the README's revision.
+/// `$1` is the root of this repository.
 const SET_UP: &str = "git init -q -b main .
     mkdir -p results/runs protocols/raft bench/tests
     cp -R \"$1\"/bench/tests/samples bench/tests
     cp -R bench/tests/samples/runs/requests results/runs
-    for run in results/runs/requests/*/*; do commit $run; done
+    cp \"$1\"/results/costs.csv results
+    for run in results/runs/requests/*/*; do commit results/costs.csv $run; done
+    git tag a9cce771 HEAD~1
     cp -R \"$1\"/protocols/raft/scenarios protocols/raft
     cp -R \"$1\"/scripts .
     for name in node old new; do cp \"$1\"/bench/tests/nodes/uneven.py $name.py; done";

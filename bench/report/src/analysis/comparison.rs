@@ -71,6 +71,8 @@ pub struct Figure {
     pub(crate) cell: String,
     pub(crate) system: String,
     pub(crate) quantity: Quantity,
+    /// The rule by which it is judged in its row. What is computed follows the nature of its quantity.
+    pub(crate) rule: Nature,
     pub(crate) absolute: Shift,
     /// The system or the cell that is its base, and the change of the ratio.
     pub(crate) relative: Option<(String, Shift)>,
@@ -357,6 +359,7 @@ impl Figure {
             cell: own.cell.clone(),
             system: own.system.clone(),
             is_exact: quantity.nature() == Nature::Cost && is_unshared,
+            rule: quantity.nature_in(own),
             quantity,
             absolute,
             relative,
@@ -375,6 +378,11 @@ impl Figure {
     /// Whether it is a time or a rate with enough rounds for the test.
     pub(crate) fn is_tested(&self) -> bool {
         self.quantity.is_tested() && self.absolute.p.or(self.deciding().p_of_turns).is_some()
+    }
+
+    /// Whether it is one of the times and rates that decide.
+    pub(crate) const fn is_primary(&self) -> bool {
+        matches!(self.rule, Nature::Speed | Nature::Wait)
     }
 
     /// The relative change if it has one, otherwise the absolute one.
@@ -425,9 +433,10 @@ fn decide(figures: &mut [Figure], products: &[&str], given: Option<f64>) -> Vec<
         for figure in figures.iter_mut().filter(|figure| figure.quantity == quantity) {
             figure.threshold = least;
             figure.absolute.decide(&quantity, least);
+            let is_primary = figure.is_primary();
             if let Some((_, shift)) = &mut figure.relative {
                 shift.decide(&quantity, relative);
-                figure.change = shift.finding.change();
+                figure.change = if is_primary { shift.finding.change() } else { Change::None };
             }
         }
     }

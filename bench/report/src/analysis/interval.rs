@@ -176,5 +176,10 @@ pub fn ratio_of_turns(rounds: &[Vec<[Turn; 2]>], figure: TurnFigure, confidence:
         .estimate(confidence)
 }
 
+/// The logarithm of the geometric mean of the ratios of whole rounds, with Student's interval. `None` for one round, and if a ratio is 0.
+pub fn ratio_of_rounds(ratios: &[f64], confidence: f64) -> Option<Estimate> {
+    Mean::of(&Vec::from_iter(ratios.iter().copied().map(RoundRatio::of_rows)))?.estimate(confidence)
+}
+
 #[cfg(test)]
 mod tests;

@@ -25,14 +25,12 @@ pub struct Quantity {
     place: usize,
     /// Without one, a figure that has parts is that of the worst.
     part: Option<Part>,
-    /// In a comparison, the load of its row may give it another nature than the list does.
-    nature: Option<Nature>,
 }
 
 impl Quantity {
     /// All, without parts.
     pub fn listed() -> impl Iterator<Item = Self> {
-        (0..LIST.len()).map(|place| Self { place, part: None, nature: None })
+        (0..LIST.len()).map(|place| Self { place, part: None })
     }
 
     /// The figure with this name or this id, which a dot and a part may follow.
@@ -51,7 +49,7 @@ impl Quantity {
     pub(crate) fn of_metric(metric: Metric) -> Self {
         let place =
             LIST.iter().position(|it| it.metric.id == metric.id && it.metric.path().eq(metric.path()));
-        Self { place: place.expect("tables show only listed figures"), part: None, nature: None }
+        Self { place: place.expect("tables show only listed figures"), part: None }
     }
 
     /// The figures of a table of these rows.
@@ -63,7 +61,7 @@ impl Quantity {
 
     /// The same figure of one part.
     pub(crate) const fn at(&self, part: Part) -> Self {
-        Self { place: self.place, part: Some(part), nature: self.nature }
+        Self { place: self.place, part: Some(part) }
     }
 
     /// The figure of each part if there are several, so that the worst hides no other. Otherwise the figure itself.
@@ -82,18 +80,7 @@ impl Quantity {
                     || matches!(it.definition().tables, [Section::Server | Section::Usage]))
                 && (round.cell.fault_schedule.is_some() || !it.is_of_faults())
         };
-        Self::listed().filter(applies).map(|it| it.under_load(round.cell)).flat_map(|it| it.each(round))
-    }
-
-    /// The latency of a closed loop follows from its throughput. That of `saturate` also follows from the queue that each run
-    /// has chosen, so it says nothing about a system.
-    fn under_load(self, cell: &Cell) -> Self {
-        let nature = match self.times() {
-            Some(_) if cell.is_saturating() => Some(Nature::Context),
-            Some(_) if cell.is_closed_loop() && self.nature() == Nature::Speed => Some(Nature::Detail),
-            _ => None,
-        };
-        Self { nature, ..self }
+        Self::listed().filter(applies).flat_map(|it| it.each(round))
     }
 
     /// Its value in one round; `None` if it was not measured.
@@ -287,7 +274,18 @@ impl Quantity {
     }
 
     pub(crate) fn nature(&self) -> Nature {
-        self.nature.unwrap_or(self.definition().nature)
+        self.definition().nature
+    }
+
+    /// The nature by which it is judged in this row. Processor time explains the figures that clients see. The latency of a closed loop
+    /// follows from its throughput, and that of `saturate` also from the queue that each run has chosen.
+    pub(crate) fn nature_in(&self, cell: &Cell) -> Nature {
+        match self.times() {
+            Some(_) if cell.is_saturating() => Nature::Context,
+            Some(_) if cell.is_closed_loop() && self.nature() == Nature::Speed => Nature::Detail,
+            None if self.metric() == CPU => Nature::Detail,
+            _ => self.nature(),
+        }
     }
 
     /// A difference up to this one means nothing, whatever its ratio.
@@ -302,7 +300,7 @@ impl Quantity {
 
     /// Whether this figure of a floor shows the speed of the host machine, and not its stalls.
     pub(crate) fn is_typical(&self) -> bool {
-        (self.nature() == Nature::Speed || self.metric() == CPU) && self.source().per_mille() <= Some(500)
+        self.nature() == Nature::Speed && self.source().per_mille() <= Some(500)
     }
 
     /// A change, with the sign that makes it positive if it is for the worse.

@@ -157,7 +157,7 @@ impl Series<'_> {
         let repeats =
             |of: usize| (0..self.measured.len()).filter(move |it| self.originals[*it] == self.originals[of]);
         for earlier in repeats(since) {
-            for later in repeats(run) {
+            for later in repeats(run).filter(|later| self.has_rounds(key, earlier, *later)) {
                 let other = self.change_of_pair(key, earlier, later)?;
                 if (other.value > 0.0) != (change.value > 0.0) {
                     return None;
@@ -168,11 +168,25 @@ impl Series<'_> {
         Some(change)
     }
 
+    /// Whether both runs have the figure in enough rounds to show a change. A short repeat contradicts nothing.
+    fn has_rounds(&self, (cell, system, quantity): &Key, since: usize, run: usize) -> bool {
+        let pair = self.pair(since, run);
+        let mut figures = pair.rows.get(&(cell.clone(), system.clone())).into_iter().flatten();
+        figures
+            .any(|it| it.quantity == *quantity && (it.is_tested() || it.is_exact || it.absolute.has_rounds()))
+    }
+
     fn change_of_pair(&self, (cell, system, quantity): &Key, since: usize, run: usize) -> Option<Move> {
         let pair = self.pair(since, run);
         let figure =
             pair.rows.get(&(cell.clone(), system.clone()))?.iter().find(|it| it.quantity == *quantity)?;
-        let is_own = figure.change != Change::None;
+        if figure.rule == Nature::Context {
+            return None;
+        }
+        // A trend decides nothing, so it also marks the ratios that are not primary.
+        let has_own_ratio =
+            figure.relative.as_ref().is_some_and(|(_, it)| it.finding.change() != Change::None);
+        let is_own = figure.change != Change::None || has_own_ratio;
         let has_moved = quantity.is_tested() && figure.absolute.finding.change() != Change::None;
         (is_own || figure.is_unexplained || has_moved && self.are_alike(since, run)).then(|| Move {
             since,

@@ -70,6 +70,16 @@ pub fn commit_under_test(run: &Run) -> Option<&str> {
 }
 
 impl Stored {
+    /// The same runs, with each repeat moved behind the run that it repeats. A late one would otherwise undo the commits since.
+    pub fn in_order_of_code(stored: Vec<Self>) -> Vec<Self> {
+        let mut ordered: Vec<Self> = Vec::new();
+        for run in stored {
+            let last_alike = ordered.iter().rposition(|earlier| run.repeats(earlier));
+            ordered.insert(last_alike.map_or(ordered.len(), |place| place + 1), run);
+        }
+        ordered
+    }
+
     fn repeats(&self, other: &Self) -> bool {
         self.measured.is_some()
             && self.measured == other.measured
@@ -478,8 +488,10 @@ mod tests {
         let of_commits = |raft_per_s: [f64; 3], commits: [&str; 3]| {
             let mut runs = stored(&raft_per_s.map(|per_s| ("a", 200.0, per_s)));
             runs.iter_mut().zip(commits).for_each(|(run, commit)| run.measured = Some(commit.to_owned()));
-            answer(&runs)
+            answer(&Stored::in_order_of_code(runs))
         };
+        let late_repeat = of_commits([50.0, 100.0, 50.0], ["m1", "m2", "m1"]);
+        assert!(late_repeat.ends_with("figures: 1, the last in commit m2."), "{late_repeat}");
         assert!(
             of_commits([100.0, 50.0, 100.0], ["m1"; 3])
                 .ends_with("(repeats of a commit: 2), all of commit m1.")
@@ -491,6 +503,16 @@ mod tests {
             of_commits([100.0, 50.0, 51.0], ["m1", "m2", "m2"])
                 .ends_with("figures: 1, the last in commit m2.")
         );
+    }
+
+    #[test]
+    fn a_short_repeat_hides_no_change() {
+        let mut runs = stored(&[100.0, 50.0, 50.0].map(|per_s| ("a", 200.0, per_s)));
+        for (run, commit) in runs.iter_mut().zip(["m1", "m2", "m2"]) {
+            run.measured = Some(commit.to_owned());
+        }
+        runs[2].run.cells.retain(|cell| cell.round == 1);
+        assert!(answer(&runs).contains("figures: 1, the last in commit m2"), "{}", answer(&runs));
     }
 
     #[test]

@@ -94,6 +94,7 @@ pub fn json(comparison: &Comparison) -> Value {
             "figure": it.quantity.id(),
             "is_exact": it.is_exact,
             "rule": it.quantity.rule(),
+            "rule_in_row": it.rule.name(),
             "is_worse": it.change == Change::Worse,
             "is_unexplained": it.is_unexplained,
             "absolute": shift(&it.absolute, it.quantity.better()),
@@ -181,7 +182,7 @@ impl Comparison {
             format!("the {} may be the cause", self.hardware())
         };
         // Without any floor, the first part has already named the times.
-        let is_named = !self.has_bases() && unexplained.iter().all(|(it, _)| it.quantity.is_tested());
+        let is_named = !self.has_bases() && unexplained.iter().all(|(it, _)| it.is_primary());
         let mut parts = [
             (!absolute.is_empty())
                 .then(|| format!("of {} times and rates, {}", self.times().count(), tally(absolute))),
@@ -214,7 +215,7 @@ impl Comparison {
                 format!("Cannot tell: no change is shown, but {} varies between the rounds", it.name())
             }
             (None, None) => {
-                "No change: the interval of every tested time and rate lies within the threshold".to_owned()
+                "No change: the interval of every deciding time and rate lies within the threshold".to_owned()
             }
         }
     }
@@ -261,7 +262,7 @@ impl Comparison {
     }
 
     fn times(&self) -> impl Iterator<Item = &Figure> + Clone {
-        self.figures.iter().filter(|figure| figure.quantity.is_tested())
+        self.figures.iter().filter(|figure| figure.is_primary())
     }
 
     fn shown(&self) -> impl Iterator<Item = &Figure> {
@@ -318,7 +319,20 @@ impl Comparison {
         let on_turns = format!(
             "A ratio in turns changes by the geometric means of its rounds. Its interval holds for these two runs: another state of the {hardware} may favour another system."
         );
+        let mut details = Vec::new();
+        for figure in self.figures.iter().filter(|it| it.rule == Nature::Detail && !it.is_unexplained) {
+            let worse = figure.relative.iter().filter(|(_, ratio)| ratio.finding == Finding::Worse);
+            details.extend(worse.map(|(_, ratio)| (figure, ratio)));
+        }
+        let on_details = (!details.is_empty()).then(|| {
+            format!(
+                "Of the figures that decide nothing, {} became worse, {}.",
+                details.len(),
+                examples(details)
+            )
+        });
         let notes = [
+            on_details,
             (has_method && self.figures.iter().any(|it| it.deciding().p_of_turns.is_some()))
                 .then_some(on_turns),
             on_floor,
@@ -335,7 +349,7 @@ impl Comparison {
 impl Figure {
     /// Whether a change says something about the system. That of a count which follows the speed of the host machine does not.
     fn judges(&self) -> bool {
-        self.quantity.is_tested() || self.change != Change::None || self.is_unexplained
+        self.is_primary() || self.change != Change::None || self.is_unexplained
     }
 
     fn result(&self, shift: &Shift) -> &'static str {

@@ -97,7 +97,7 @@ fn newest(plan: &str, revision: &str, like: Option<Hardware<'_>>) -> anyhow::Res
     })
 }
 
-/// All complete runs of a plan that were not withdrawn, in the order of the commits that added them.
+/// All complete runs of a plan that were not withdrawn, in the order of the commits that added them; a repeat follows its original.
 pub(super) fn all(plan: &str) -> anyhow::Result<Vec<Stored>> {
     check_repository()?;
     let mut folders = changed_manifests()?;
@@ -123,7 +123,7 @@ pub(super) fn all(plan: &str) -> anyhow::Result<Vec<Stored>> {
         !stored.is_empty(),
         "every stored run of the plan {plan:?} is interrupted, withdrawn or unreadable"
     );
-    Ok(stored)
+    Ok(Stored::in_order_of_code(stored))
 }
 
 /// The runs whose manifests a commit up to `HEAD` has added or changed, oldest first.

@@ -55,9 +55,11 @@ impl Figure {
         self.relative.as_ref().is_some_and(|(_, it)| self.quantity.loss(it.value) <= self.threshold)
     }
 
-    /// Whether queues can explain the change of a wait. On a slower host they lengthen a short one by more than the floors show.
-    fn may_be_queueing(&self, change_of_host: f64) -> bool {
+    /// Whether queues can explain the change of a wait, given the least and the largest loss of the floors. On a slower host they lengthen
+    /// a short wait by more than the floors show.
+    fn may_be_queueing(&self, least: f64, most: f64) -> bool {
         let [before, after] = self.absolute.medians();
+        let change_of_host = if after > before { most } else { -least };
         change_of_host > self.threshold && (after - before).abs() <= PAUSE_NS
     }
 
@@ -70,7 +72,7 @@ impl Figure {
             _ => Change::None,
         };
         self.has_floor = of_host.is_some();
-        match quantity.nature() {
+        match self.rule {
             Nature::Failure => {
                 // Most rounds fail far more than any did before, but not all, or chance could do that in so many figures.
                 let ([before, after], factor) = (shift.spreads, (most + LN_2).exp());
@@ -79,9 +81,7 @@ impl Figure {
                     && shift.has_rounds()
                     && after.median > factor * before.max + quantity.slack();
             }
-            Nature::Wait if self.has_floor && !self.may_be_queueing(most.max(-least)) => {
-                self.change = beyond_host
-            }
+            Nature::Wait if self.has_floor && !self.may_be_queueing(least, most) => self.change = beyond_host,
             Nature::Wait | Nature::Speed => {
                 let is_open = self.relative.as_ref().is_none_or(|(_, it)| it.finding.rounds().is_some());
                 self.is_unexplained = is_open

@@ -96,6 +96,22 @@ fn the_text_opens_with_what_changed_and_has_a_row_for_each_system() {
 }
 
 #[test]
+fn more_processor_time_is_named_and_fails_nothing_until_it_doubles() {
+    let with_cpu = |raft_us: f64| {
+        let mut run = run(5, 0.5, 1.0);
+        for cell in &mut run.cells {
+            let us = if cell.system == FLOOR { 5.0 } else { raft_us };
+            cell.cpu_us_per_op = Some(us + 0.01 * f64::from(cell.round));
+        }
+        run
+    };
+    let comparison = compare(&with_cpu(10.0), &with_cpu(18.0)).unwrap();
+    assert_eq!(conclusion(&comparison), Conclusion::NotWorse);
+    assert_has(&text(&comparison, None, false), &["1 became worse, namely CPU/op of raft"]);
+    assert_eq!(conclusion(&compare(&with_cpu(10.0), &with_cpu(25.0)).unwrap()), Conclusion::Unknown);
+}
+
+#[test]
 fn without_a_floor_a_change_may_be_that_of_the_host_machine() {
     let comparison = compare(&alone([100.0, 101.0, 102.0, 103.0]), &alone([50.0, 51.0, 52.0, 53.0])).unwrap();
     assert_eq!(

@@ -53,7 +53,7 @@ pub(crate) enum Nature {
     Speed,
     /// A count for each operation.
     Cost,
-    /// A time that single stalls move, or that explains another figure. Testing all of these would hide the changes of the others.
+    /// A time that single stalls move, or a part of another figure. Testing all of these would hide the changes of the others.
     Detail,
     /// Describes a row, and does not judge it.
     Context,
@@ -172,7 +172,7 @@ impl Definition {
 }
 
 impl Nature {
-    pub(super) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         ["failure", "wait", "speed", "cost", "detail", "context"][self as usize]
     }
 }

@@ -46,7 +46,7 @@ pub(super) static LIST: &[Definition] = &[
     figure("visible p99", "visible_p99_ns", VISIBLE_P99, Wait, Latency(Visibility, 990)).slack(PAUSE_NS).compared_if(is_weak).on(&[Main]).if_any(is_eventual),
     figure("visible max", "visible_max_ns", VISIBLE, Detail, Latency(Visibility, 1_000)).slack(PAUSE_NS).compared_if(is_weak),
     // Costs.
-    figure("CPU/op", "cpu_us_per_op", CPU, Detail, Real(|it| it.cell.cpu_us_per_op)).on(&[Main]),
+    figure("CPU/op", "cpu_us_per_op", CPU, Speed, Real(|it| it.cell.cpu_us_per_op)).on(&[Main]),
     figure("leader CPU/op", "leader_cpu_us_per_op", BUSIEST_CPU, Detail, Real(|it| it.cell.cpu_us_per_op_by_role.leader)).on(&[Main]).if_any(Cell::rotates_leader),
     figure("follower CPU/op", "follower_cpu_us_per_op", FOLLOWER_CPU, Context, Real(|it| it.cell.cpu_us_per_op_by_role.follower)),
     figure("client CPU/op", "client_cpu_us_per_op", CLIENT_CPU, Context, Real(|it| it.cell.cpu_us_per_op_by_role.client)),

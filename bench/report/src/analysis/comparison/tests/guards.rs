@@ -123,7 +123,7 @@ fn the_floor_of_another_cell_explains_as_much_as_it_moved() {
         Conclusion::Unknown,
         "may be worse, namely visible p50",
     );
-    on_host(1.0, |it| it.visible_ns.p50 = Some(29 * MS), Conclusion::Worse, "visible p50");
+    on_host(2.0, |it| it.visible_ns.p50 = Some(29 * MS), Conclusion::Worse, "visible p50");
     on_host(0.5, |it| it.visible_ns.p50 = Some(90 * MS), Conclusion::Worse, "visible p50");
 }
 
