@@ -18,7 +18,8 @@
 //! | `overlap` | how versions that run at once get the same window |
 //! | [`round`] | the measured rows |
 //! | [`figure`] | the statistics of each figure |
-//! | [`decision`] | the answer |
+//! | [`decision`] | the answer of the stages |
+//! | [`rule`] | how figures decide, with and without turns |
 //! | `turns` | `--turns`, which replaces the stages |
 
 pub mod decision;
@@ -26,6 +27,7 @@ pub mod figure;
 mod overlap;
 pub mod programs;
 pub mod round;
+pub mod rule;
 mod turns;
 mod worktree;
 
@@ -46,11 +48,12 @@ use rand::seq::SliceRandom;
 use rand_pcg::Pcg32;
 use tempfile::TempDir;
 
-use self::decision::Decision;
-use self::figure::{Answer, Figure};
+use self::decision::{Decision, OVERLOADS_MIN};
+use self::figure::Figure;
 use self::overlap::{Leads, Overlap};
 use self::programs::Version;
 use self::round::{Round, Rounds};
+use self::rule::Answer;
 use crate::common::cores::Cores;
 use crate::common::interrupt::Interrupt;
 use crate::common::{console, flags};
@@ -70,28 +73,28 @@ const IDLE: Stage<'_> = Stage {
 const CLIENTS_MAX: u64 = 128;
 
 const EXAMPLES: &str = "\
-The answer is FASTER, SLOWER, SAME or CANNOT TELL. The processor time of an
-operation decides. It is measured while the versions run together on one
-processor, so noise affects them alike. FASTER and SLOWER need a change above
-2 % and above the noise. Otherwise the answer is SAME if 5 % is ruled out.
-The new version is also SLOWER if it loses half of its throughput, if it
-needs more disk syncs, messages or processor time at a low rate, or if
-only the old version keeps up with a load. Latency decides nothing.
+The answer is FASTER, SLOWER, SAME or CANNOT TELL. A change counts if its
+confidence interval excludes 0 and it exceeds 2 %. SAME and FASTER need a loss
+of 5 % to be ruled out, and state the worst change of each figure. A p99 that
+rises by half is SLOWER, and so is a version that alone does not keep up.
 
-With --turns, the versions take the load in short turns instead. Throughput,
-median latency and processor time of every row then decide, and FLAGS may name
-a plan. SAME and FASTER need a loss of 5 % to be ruled out for all of them.
+With --turns, the versions take the load in short turns. Throughput, median
+latency and processor time of every row decide, and FLAGS may name a plan.
 A row that cannot take turns gives CANNOT TELL, unless another is SLOWER.
 
+Without it, the versions run together on one processor, and the processor time
+of an operation decides. That also works with faults, and with version 0.3.0.
+The new version is also SLOWER with half the throughput, or if at a low rate
+it needs 5 % more syncs, messages or processor time, or 50 % more median latency.
+
 Examples:
-  qlab ab main                         a git revision against this program
+  qlab ab main --turns                 a git revision against this program
+  qlab ab main --turns 100ms -- quick  the same for each row of a plan
   qlab ab v1 HEAD                      two git revisions; both are built first
   qlab ab old/qlab target/release/qlab two programs
   qlab ab ./old.py ./new.py --system maelstrom
   qlab ab main HEAD --system pbft --rounds 12
   qlab ab main HEAD -- --value-bytes 4096 --read-fraction 0.5
-  qlab ab main --turns                 also judge throughput and latency
-  qlab ab main --turns 100ms -- quick  the same for each row of a plan
 
 Exit code: 0 for FASTER and SAME, 1 for SLOWER or a violated verdict, 2 when the
 command line is wrong or the comparison failed, such as by a failed build or an
@@ -122,7 +125,7 @@ pub struct AbArgs {
     /// Duration of each measurement with --load [default: 1s]. With --turns, by default 8 turns.
     #[arg(long, value_name = "TIME", value_parser = plain_time)]
     pub measure: Option<String>,
-    /// Give the versions the load in turns of this length, 200ms if none is given, and also judge throughput and median latency.
+    /// Give the versions the load in turns of this length, 200ms if none is given, and judge throughput and median latency as closely as processor time.
     #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "200ms", value_parser = turn)]
     pub(crate) turns: Option<Duration>,
     /// Print one JSON object with the rows of all rounds instead of the table.
@@ -346,7 +349,7 @@ impl Comparison<'_> {
                 console::note(format!("stage {name}: measuring with {}", stage.load));
             }
             *rounds = self.rounds(stage, wanted, &mut all.apart)?;
-            if Decision::early(rounds).is_some() {
+            if Decision::of_stage(rounds).is_some() {
                 break;
             }
         }
@@ -354,11 +357,17 @@ impl Comparison<'_> {
     }
 
     /// Measures until this number of rounds can be compared, or until further rounds cannot change the answer.
-    /// Rounds whose only flaw is that their windows did not overlap go to `apart`, up to the same number.
+    /// Rounds whose only flaw is that their windows did not overlap go to `apart`, up to the same number. One more than that number may
+    /// be spoiled.
     fn rounds(&self, stage: Stage<'_>, wanted: u64, apart: &mut Vec<Round>) -> anyhow::Result<Vec<Round>> {
         let mut rounds: Vec<Round> = Vec::new();
         let (mut comparable, mut leads) = (0, Leads::default());
         while comparable < wanted && (apart.len() as u64) < wanted && Decision::early(&rounds).is_none() {
+            if rounds.iter().filter(|it| !it.is_comparable()).count()
+                >= OVERLOADS_MIN.max(wanted as usize + 1)
+            {
+                break;
+            }
             let (round, is_apart) = self.round(stage, (rounds.len() + apart.len()) as u64 + 1, &mut leads)?;
             if round.is_comparable() && !is_apart {
                 comparable += 1;

@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use qlab_report::ratios::Metric;
 use qlab_report::{Verdict, internal};
 
-use super::figure::{Answer, Figure};
+use super::figure::Figure;
 use super::round::{Round, Rounds};
+use super::rule::{self, Answer, Role};
 
-/// Number of rounds with a version that did not keep up with the load after which the comparison ends. A round measures the old version
-/// twice and the new one once. So if chance is the cause, all three failures are those of the new version with a probability of 1/27.
-const OVERLOADS_MAX: usize = 3;
+/// Fewest rounds with a version that did not keep up that decide anything. A round measures the old version twice and the new one once.
+/// So if chance is the cause, all three failures are those of the new version with a probability of 1/27.
+pub(super) const OVERLOADS_MIN: usize = 3;
 
 /// The answer for the version.
 #[derive(Clone, Debug)]
@@ -27,21 +28,18 @@ impl Decision {
     /// Decides by the rounds of all stages.
     pub fn of(rounds: &Rounds) -> Self {
         let stages = [&rounds.idle, &rounds.together, &rounds.alone];
-        if let Some(decision) = stages.into_iter().find_map(|rounds| Self::early(rounds)) {
+        if let Some(decision) = stages.into_iter().find_map(|rounds| Self::of_stage(rounds)) {
             return decision;
         }
-        let figures = Figure::all(rounds);
-        let mut answers = figures.iter().filter_map(|figure| Some((figure.answer?, figure)));
-        let slower = answers.clone().find(|(answer, _)| *answer == Answer::Slower);
-        let (answer, reason) = match slower.or_else(|| answers.next()) {
-            Some((answer, figure)) => (answer, figure.in_words()),
-            None => (Answer::CannotTell, "the processor time of an operation is unknown.".to_owned()),
-        };
-        let all = || stages.into_iter().flatten();
-        let (answer, mut reason) = match all().find_map(untested).filter(|_| answer.code() == 0) {
-            Some(gap) => (Answer::CannotTell, gap),
-            None => (answer, reason),
-        };
+        let (figures, all) = (Figure::all(rounds), || stages.into_iter().flatten());
+        let deciding = figures.iter().filter(|figure| figure.change.decides());
+        let mut answers = Vec::from_iter(deciding.map(|figure| (figure.change.answer(), figure.in_words())));
+        if !figures.iter().any(|figure| figure.change.role == Role::Primary) {
+            answers.push((Answer::CannotTell, "the processor time of an operation is unknown.".to_owned()));
+        }
+        answers.extend(all().find_map(untested).map(|gap| (Answer::CannotTell, gap)));
+        let (answer, mut reason) = rule::decide(&answers, figures.iter().map(|figure| &figure.change))
+            .expect("the primary figure has an answer, or is unknown");
         if let replaced @ 1.. = all().filter(|round| !round.new_keeps_up()).count() {
             reason +=
                 &format!(" Rounds that were replaced because the new version did not keep up: {replaced}.");
@@ -52,8 +50,15 @@ impl Decision {
         Self { answer, reason, figures }
     }
 
-    /// The decision if further rounds cannot change it: a verdict does not hold, or a version does not keep up with the load.
+    /// The decision if further rounds cannot change it: a verdict does not hold, or only the new version does not keep up with the load.
     pub fn early(rounds: &[Round]) -> Option<Self> {
+        let is_slower = |(answer, _): &(Answer, String)| *answer == Answer::Slower;
+        let (answer, reason) = by_verdict(rounds).or_else(|| by_overload(rounds).filter(is_slower))?;
+        Some(Self { answer, reason, figures: Vec::new() })
+    }
+
+    /// The decision if further stages cannot change it.
+    pub(super) fn of_stage(rounds: &[Round]) -> Option<Self> {
         let (answer, reason) = by_verdict(rounds).or_else(|| by_overload(rounds))?;
         Some(Self { answer, reason, figures: Vec::new() })
     }
@@ -84,10 +89,18 @@ fn by_verdict(rounds: &[Round]) -> Option<(Answer, String)> {
 
 fn by_overload(rounds: &[Round]) -> Option<(Answer, String)> {
     let count = |is_counted: fn(&Round) -> bool| rounds.iter().filter(|round| is_counted(round)).count();
-    if count(|round| !round.is_comparable()) < OVERLOADS_MAX {
+    let spoiled = count(|round| !round.is_comparable());
+    if spoiled < OVERLOADS_MIN {
         return None;
     }
     let (old, new) = (count(|round| !round.old_keeps_up()), count(|round| !round.new_keeps_up()));
+    let answer = match rule::by_overload(spoiled, old, rounds.len()) {
+        Some(answer) => answer,
+        // Spoiled rounds are replaced, so a version that alone spoils many could pass by its best ones.
+        None if old == 0 => Answer::Slower,
+        None if new >= OVERLOADS_MIN + 2 * old => Answer::CannotTell,
+        None => return None,
+    };
     let (load, all) = (&rounds.first()?.new.load, rounds.len());
     let mut reason = format!(
         "the new version did not keep up with {load} in {new} of {all} rounds, the old one in {old}."
@@ -95,10 +108,10 @@ fn by_overload(rounds: &[Round]) -> Option<(Answer, String)> {
     for failure in rounds.iter().flat_map(Round::failures).collect::<BTreeSet<_>>() {
         reason = format!("{reason} {}: {}.", failure.name(), failure.meaning());
     }
-    Some(match old {
-        0 => (Answer::Slower, reason),
-        _ => (Answer::CannotTell, reason + " This host machine may be too slow or too busy for that load."),
-    })
+    if answer == Answer::CannotTell {
+        reason += " This host machine may be too slow or too busy for that load.";
+    }
+    Some((answer, reason))
 }
 
 #[cfg(test)]
@@ -212,10 +225,11 @@ mod tests {
     }
 
     #[test]
-    fn equal_versions_are_the_same_or_cannot_be_distinguished() {
+    fn equal_versions_are_the_same_and_a_loss_within_the_noise_does_not_pass() {
         assert_eq!(answer(0.0, 0.02), Answer::Same);
-        assert_eq!(answer(0.0, 0.3), Answer::CannotTell);
-        assert_eq!(answer(0.10, 0.3), Answer::CannotTell);
+        for more in [0.05, 0.10] {
+            assert_eq!(answer(more, 0.3), Answer::CannotTell);
+        }
     }
 
     #[test]
@@ -260,10 +274,50 @@ mod tests {
     fn a_load_that_is_too_high_for_the_old_version_gives_no_answer() {
         let old: fn(&mut Round) -> &mut Cell = |round| &mut round.old_again;
         for versions in [&[old][..], &[old, |round| &mut round.new]] {
-            let decision = overloaded(3, versions);
+            let decision = overloaded(5, versions);
             assert_eq!(decision.answer, Answer::CannotTell);
             assert!(decision.reason.ends_with("too busy for that load."), "{}", decision.reason);
         }
+    }
+
+    #[test]
+    fn one_spoiled_round_in_five_decides_nothing_however_many_are_measured() {
+        let calm = rounds(0.0, 0.02);
+        for count in [10, 15, 25] {
+            let mut rounds = Vec::from_iter(calm.iter().cycle().take(count).cloned());
+            for round in rounds.iter_mut().step_by(5) {
+                round.old.reasons = vec![Reason::Silence];
+            }
+            assert!(Decision::early(&rounds).is_none());
+            assert_eq!(decide(&idle(0.0), &rounds).answer, Answer::Same, "{count}");
+        }
+    }
+
+    #[test]
+    fn one_failure_of_the_old_version_does_not_excuse_many_of_the_new_one() {
+        let mut rounds = [rounds(0.0, 0.02), rounds(0.0, 0.02)].concat();
+        rounds[0].old.reasons = vec![Reason::Silence];
+        for round in &mut rounds[1..8] {
+            round.new.reasons = vec![Reason::Silence];
+        }
+        assert_eq!(decide(&idle(0.0), &rounds).answer, Answer::CannotTell);
+    }
+
+    #[test]
+    fn a_longer_tail_is_slower_and_an_answer_that_passes_states_what_is_not_ruled_out() {
+        let decision = |new_ms: [u64; 2]| {
+            let mut rounds = rounds(0.0, 0.02);
+            for (Round { old, old_again, new, .. }, new_ms) in rounds.iter_mut().zip(new_ms.iter().cycle()) {
+                for (row, ms) in [(old, 4), (old_again, 4), (new, *new_ms)] {
+                    row.response_ns.p99 = Some(ms * 1_000_000);
+                }
+            }
+            decide(&idle(0.0), &rounds)
+        };
+        let Decision { answer, reason, .. } = decision([70, 80]);
+        assert!(answer == Answer::Slower && reason.starts_with("p99 (alone) changed by +"), "{reason}");
+        let Decision { answer, reason, .. } = decision([1, 16]);
+        assert!(answer == Answer::Same && reason.contains(", p99 +300 %"), "{reason}");
     }
 
     #[test]
@@ -272,6 +326,7 @@ mod tests {
         rounds[0].old.reasons = vec![Reason::LateSend, Reason::Silence];
         rounds[1].old_again.reasons = vec![Reason::Silence];
         rounds[2].new.reasons = vec![Reason::Errors];
+        rounds.truncate(5);
         rounds[3].floor.as_mut().unwrap().reasons = vec![Reason::GeneratorBound];
         let Decision { answer, reason, .. } = decide(&idle(0.0), &rounds);
         assert_eq!(answer, Answer::CannotTell);
@@ -320,7 +375,7 @@ mod tests {
 
     #[test]
     fn the_answer_names_the_smallest_visible_change_and_the_rounds_that_are_needed() {
-        let Decision { answer, reason, .. } = decide(&idle(0.0), &rounds(0.0, 0.07));
+        let Decision { answer, reason, .. } = decide(&idle(0.0), &rounds(0.05, 0.07));
         assert_eq!(answer, Answer::CannotTell);
         assert!(reason.starts_with("CPU/op (together) changed by "), "{reason}");
         assert!(reason.contains("would not have counted") && reason.contains("measure about"), "{reason}");

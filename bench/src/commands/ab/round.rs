@@ -56,7 +56,7 @@ impl Round {
         [&self.old, &self.old_again].into_iter().all(|row| keeps_up(row) && !self.fails_alone(row))
     }
 
-    fn versions(&self) -> [&Cell; 3] {
+    pub(super) fn versions(&self) -> [&Cell; 3] {
         [&self.old, &self.old_again, &self.new]
     }
 

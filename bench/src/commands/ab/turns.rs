@@ -5,8 +5,8 @@
 //!
 //! Both versions get the same load: the old one alone searches for `saturate`, and its throughput is the base of loads in percent.
 
+mod judgement;
 mod process;
-mod rule;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -17,10 +17,10 @@ use clap::Args;
 use qlab_report::internal::{Noise, Turn};
 use qlab_report::{Cell, Output, Verdict};
 
+use self::judgement::{Judgement, Pair, Row};
 use self::process::Process;
-use self::rule::{Judgement, Pair, Row};
 use super::programs::Version;
-use super::{AbArgs, ROUNDS_MIN, figure};
+use super::{AbArgs, ROUNDS_MIN, rule};
 use crate::cli::RunArgs;
 use crate::common::clock::Stopwatch;
 use crate::common::console;
@@ -108,7 +108,7 @@ pub(super) fn run(
     let rows = comparison.rows(args.rounds)?;
     let judgement = Judgement::of(&rows);
     console::print(&if args.json { judgement.json(what, &rows) } else { judgement.report() })?;
-    if judgement.answer == figure::Answer::Violated {
+    if judgement.answer == rule::Answer::Violated {
         console::note(format!("the run with the violation is in {}", results.keep().display()));
     }
     Ok(ExitCode::from(judgement.answer.code()))

@@ -1,12 +1,9 @@
-//! Whether the new version is slower, from the turns of both.
+//! The figures of both versions in turns, and what the [rule](crate::ab::rule) makes of them.
 //!
-//! All intervals hold together with a confidence of 95 % (Bonferroni). A change counts if its interval excludes 0 and it exceeds 2 %.
-//! The version passes only if every row was judged, and a loss of 5 % is ruled out for every figure. No round is dropped for its figures.
-//!
-//! A loss is ruled out by the interval that the figure would have if its row were compared alone. Further rows need no correction: a
-//! version with such a loss passes only if the interval of that one figure misses it (an intersection-union test).
+//! The intervals of all primary figures hold together with a confidence of 95 % (Bonferroni), and so do those of all tails. The version
+//! passes only if every row was judged. No round is dropped for its figures.
 
-use qlab_report::internal::{Table, Turn, TurnFigure, ratio_of_turns};
+use qlab_report::internal::{Table, Turn, TurnFigure, ratio_of_rounds, ratio_of_turns};
 use qlab_report::layout::{number, word};
 use qlab_report::ratios::Metric;
 use qlab_report::statistics::{Estimate, percent};
@@ -15,8 +12,8 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::NAMES;
-use crate::ab::figure::{Answer, CHANGE_MIN, MARGIN};
 use crate::ab::round::{FAILED_SHARE_SLACK, keeps_up};
+use crate::ab::rule::{self, Answer, Change, Role, TAIL};
 use crate::common::console;
 use crate::run::follower::Offered;
 
@@ -128,8 +125,7 @@ impl Row {
         } else {
             let reason =
                 format!("the new version did not keep up in {new} of {all} rounds, the old one in {old}");
-            (2 * old.max(new) > all)
-                .then_some((if old == 0 { Answer::Slower } else { Answer::CannotTell }, reason))
+            rule::by_overload(old.max(new), old, all).map(|answer| (answer, reason))
         }
     }
 
@@ -154,50 +150,36 @@ impl Row {
         ratio_of_turns(&rounds, figure, confidence)
             .filter(|_| rounds.len() > 1 && rounds.iter().all(has_answers))
     }
+
+    /// The change of its tail latency, as one of so many rows; `None` if a round lacks it.
+    fn tail(&self, rows: usize) -> Option<Change> {
+        let (name, read) = rule::tail(self.cells().map(|(_, cell)| cell));
+        let ratio = |pair: &Pair| Some(read(pair.new.as_ref()?)? / read(pair.old.as_ref()?)?);
+        let ratios = self.rounds.iter().map(ratio).collect::<Option<Vec<f64>>>()?;
+        let among = |rows: usize| ratio_of_rounds(&ratios, 1.0 - ERROR_MAX / rows as f64);
+        Some(Change { name, among_all: among(rows)?, ..Change::of(Metric::P99, TAIL, among(1)?) })
+    }
 }
 
 struct Figure<'a> {
     row: &'a Row,
-    metric: Metric,
-    change: Estimate,
-    /// The same with the interval that holds for its row alone.
-    alone: Estimate,
+    change: Change,
 }
 
 impl Figure<'_> {
-    /// The worst change that is not ruled out.
-    fn worst(&self) -> f64 {
-        *if self.metric == Metric::Throughput {
-            self.alone.interval.start()
-        } else {
-            self.alone.interval.end()
-        }
-    }
-
-    fn answer(&self) -> Answer {
-        let sign = if self.metric == Metric::Throughput { -1.0 } else { 1.0 };
-        let (loss, loss_max) = (sign * self.change.value, sign * self.worst());
-        match self.change.is_significant() && loss.abs() > CHANGE_MIN {
-            true if loss > 0.0 => Answer::Slower,
-            true => Answer::Faster,
-            false if loss_max < MARGIN => Answer::Same,
-            false => Answer::CannotTell,
-        }
+    const fn estimate(&self) -> &Estimate {
+        &self.change.among_all
     }
 
     fn in_words(&self) -> String {
-        let Self { row, metric, change, .. } = self;
-        let more = match self.answer() {
-            Answer::CannotTell => " A loss of 5 % is not ruled out: raise --rounds or --measure.",
-            Answer::Same => " A loss of 5 % is ruled out for every figure.",
-            _ => "",
-        };
+        let is_open = self.change.answer() == Answer::CannotTell;
         format!(
-            "{} of {} changed by {} ({}).{more}",
-            metric.name(),
-            row.name(),
-            percent(change.value),
-            change.interval_in_percent()
+            "{} of {} changed by {} ({}).{}",
+            self.change.name,
+            self.row.name(),
+            percent(self.estimate().value),
+            self.estimate().interval_in_percent(),
+            if is_open { " A loss of 5 % is not ruled out: raise --rounds or --measure." } else { "" }
         )
     }
 }
@@ -213,6 +195,7 @@ pub(super) struct Judgement<'a> {
 impl<'a> Judgement<'a> {
     pub(super) fn of(rows: &'a [Row]) -> Self {
         let (mut answers, mut wanted, mut figures) = (Vec::new(), Vec::new(), Vec::new());
+        let mut tails = Vec::new();
         for row in rows {
             let is_open = row.cells().any(|(_, cell)| cell.offered_per_s.is_some());
             let own = &FIGURES[usize::from(is_open)..];
@@ -220,6 +203,7 @@ impl<'a> Judgement<'a> {
                 Some((answer, reason)) => answers.push((answer, format!("{}: {reason}.", row.name()))),
                 None => {
                     wanted.extend(own.iter().map(|figure| (row, *figure, own.len())));
+                    tails.extend(row.tail(rows.len()).map(|change| Figure { row, change }));
                     // Turns may flatter a version, so its figures can only show that the new one is slower.
                     answers.extend(row.unsteady_version().map(|version| {
                         let reason = "does not sustain what it shows in turns: compare without --turns";
@@ -231,33 +215,36 @@ impl<'a> Judgement<'a> {
         for &(row, (metric, figure), in_row) in &wanted {
             let among = |figures: usize| row.change(figure, 1.0 - ERROR_MAX / figures as f64);
             match among(wanted.len()).zip(among(in_row)) {
-                Some((change, alone)) => figures.push(Figure { row, metric, change, alone }),
+                Some((among_all, alone)) => figures.push(Figure {
+                    row,
+                    change: Change { among_all, ..Change::of(metric, Role::Primary, alone) },
+                }),
                 None => answers
                     .push((Answer::CannotTell, format!("{}: {} is unknown.", row.name(), metric.name()))),
             }
         }
         let not_judged =
             answers.iter().filter(|it| it.0 == Answer::CannotTell).map(|it| it.1.clone()).collect();
-        answers.extend(figures.iter().map(|figure| (figure.answer(), figure.in_words())));
-        let (answer, reason) =
-            [Answer::Violated, Answer::Slower, Answer::CannotTell, Answer::Faster, Answer::Same]
-                .into_iter()
-                .find_map(|answer| answers.iter().find(|it| it.0 == answer).cloned())
-                .unwrap_or((Answer::CannotTell, "the plan has no rows.".into()));
+        figures.append(&mut tails);
+        figures.sort_by_key(|figure| rows.iter().position(|row| std::ptr::eq(row, figure.row)));
+        let deciding = figures.iter().filter(|figure| figure.change.decides());
+        answers.extend(deciding.map(|figure| (figure.change.answer(), figure.in_words())));
+        let (answer, reason) = rule::decide(&answers, figures.iter().map(|figure| &figure.change))
+            .unwrap_or((Answer::CannotTell, "the plan has no rows.".into()));
         Self { answer, reason, figures, not_judged }
     }
 
     pub(super) fn report(&self) -> String {
         let caption = "change: new against old in the same cycles. All intervals hold together with a confidence of 95 %. \
-                       at worst: with that confidence for its row alone.";
+                       at worst: with that confidence for its row alone. A tail decides only if it rises by half.";
         let layout = Table::of(&self.figures[..])
             .titled("row", |it| word(it.row.name()))
-            .titled("figure", |it| word(it.metric.name()))
+            .titled("figure", |it| word(it.change.name))
             .titled("rounds", |it| number(it.row.rounds.len().to_string()))
-            .titled("change", |it| number(percent(it.change.value)))
-            .titled("interval", |it| number(it.change.interval_in_percent()))
-            .titled("at worst", |it| number(percent(it.worst())))
-            .titled("result", |it| word(it.answer().name()))
+            .titled("change", |it| number(percent(it.estimate().value)))
+            .titled("interval", |it| number(it.estimate().interval_in_percent()))
+            .titled("at worst", |it| number(percent(it.change.worst())))
+            .titled("result", |it| word(it.change.answer().name()))
             .layout(caption.to_owned());
         let table = (!self.figures.is_empty()).then(|| console::table(&layout) + "\n");
         let lines = self.not_judged.iter().map(|gap| format!("Not judged: {gap}")).chain([format!(
@@ -274,11 +261,11 @@ impl<'a> Judgement<'a> {
             json!({
                 "system": it.row.offered.system,
                 "cell": it.row.offered.cell,
-                "figure": it.metric.name(),
-                "change": it.change.value.exp_m1(),
-                "interval": [it.change.interval.start().exp_m1(), it.change.interval.end().exp_m1()],
-                "at_worst": it.worst().exp_m1(),
-                "answer": it.answer().name(),
+                "figure": it.change.name,
+                "change": it.estimate().value.exp_m1(),
+                "interval": [it.estimate().interval.start().exp_m1(), it.estimate().interval.end().exp_m1()],
+                "at_worst": it.change.worst().exp_m1(),
+                "answer": it.change.answer().name(),
             })
         };
         let object = json!({
@@ -355,12 +342,31 @@ mod tests {
         let mut chance = Pcg32::seed_from_u64(1);
         let rows =
             Vec::from_iter((0..55).map(|place| row(20, if place == 0 { 0.95 } else { 1.0 }, &mut chance)));
-        let worst = |rows| Vec::from_iter(Judgement::of(rows).figures.iter().map(Figure::worst));
+        let worst = |rows| Vec::from_iter(Judgement::of(rows).figures.iter().map(|it| it.change.worst()));
         assert_eq!(worst(&rows), Vec::from_iter(rows.chunks(1).flat_map(worst)));
         let Judgement { answer, figures, .. } = Judgement::of(&rows);
         assert!(matches!(answer, Answer::Slower | Answer::CannotTell));
-        assert!(figures[0].answer() != Answer::Same);
-        assert!(figures.iter().filter(|it| it.answer() == Answer::Same).count() >= 155);
+        assert!(figures[0].change.answer() != Answer::Same);
+        assert!(figures.iter().filter(|it| it.change.answer() == Answer::Same).count() >= 155);
+    }
+
+    #[test]
+    fn a_longer_tail_is_slower_also_with_too_few_answers_for_a_p99() {
+        let judge = |p99_ns: Option<u64>, new_ms: u64| {
+            let mut row = row(60, 1.0, &mut Pcg32::seed_from_u64(1));
+            for (round, pair) in (0..).zip(&mut row.rounds) {
+                for (cell, ms) in [(&mut pair.old, 10), (&mut pair.new, new_ms + round % 3)] {
+                    let times = &mut cell.as_mut().unwrap().response_ns;
+                    (times.p99, times.max) = (p99_ns.map(|ns| ns * ms), Some(2_000_000 * ms));
+                }
+            }
+            let Judgement { answer, reason, .. } = Judgement::of(std::slice::from_ref(&row));
+            format!("{}: {reason}", answer.name())
+        };
+        assert!(judge(Some(1_000_000), 80).starts_with("SLOWER: p99 of "));
+        assert!(judge(None, 80).starts_with("SLOWER: max of "));
+        let slightly = judge(Some(1_000_000), 11);
+        assert!(slightly.starts_with("SAME: ") && slightly.contains(", p99 +2"), "{slightly}");
     }
 
     #[test]
