@@ -33,7 +33,7 @@ pub struct Config {
     /// How long a request waits for others to share its entry, while another entry is in flight. An entry costs every replica signatures
     /// and messages, however many requests it has. An idle primary proposes at once.
     /// The wait is this long for each eighth of `window_entries` in flight, and at most for each entry. While an entry is stalled, it is
-    /// one `view_timeout_ms` longer.
+    /// one `view_timeout_ms` longer, unless backups demand a request.
     #[serde(rename = "batch_delay_ms", deserialize_with = "millis")]
     pub batch_delay: Duration,
     /// Whether a replica executes the last entry before it is committed, as soon as its certificate is durable (OSDI '99 §5.1).

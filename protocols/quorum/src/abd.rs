@@ -74,7 +74,8 @@
 //! A write costs two round trips and one sync; a stable leader needs one round trip and one sync. A read without contention costs
 //! one round trip and no sync, and relies on no leader and no clock. With majority quorums, a slow or failed minority interrupts
 //! nothing, because there is no leader to elect. A read fetches a value from each replica. From 4 KiB on, it compares
-//! tags instead. If it meets a write that its coordinator lacks, that costs a further round trip.
+//! tags instead. It still fetches while its coordinator's copy is not durable, and a write that its coordinator lacks costs it a further
+//! round trip. A write that closely follows a large one of the same key waits for that one's sync, too.
 //!
 //! Deleted keys keep their tags for ever, in memory and on disk, because another replica may still hold an older value. A restart
 //! of a replica expires its sessions. A replica remembers at most [`SESSIONS_MAX`](qlab_kernel::limits::SESSIONS_MAX) sessions,

@@ -63,15 +63,19 @@ impl Abd {
     pub(super) fn begin_read(&mut self, now: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
         let key = self.scratch.copy(key);
         let (own, lsn) = self.held(&key);
-        if own.value_bytes() < COMPARED_BYTES_MIN.get()
-            || lsn > self.durable && !self.is_settled(&key, own.tag)
-        {
+        if own.value_bytes() < COMPARED_BYTES_MIN.get() || !self.may_return(&key, own.tag, lsn) {
             return self.fetch(now, client, key, (own, lsn), effects);
         }
         let tag = own.tag;
         let phase = Phase::Comparing { own, answered: NodeSet::EMPTY, holders: NodeSet::EMPTY };
         let round = self.begin(now, Operation { client, key, kind: CommandKind::Get, phase });
         self.compare_tag(now, self.seat.me, round, tag, effects);
+    }
+
+    /// Whether a comparison of tags may end with the own version: it is the settled one, or a later one that is durable here.
+    fn may_return(&self, key: &[u8], own: Tag, lsn: Lsn) -> bool {
+        let settled = self.settled.get(key).copied().unwrap_or(Tag::ZERO);
+        own == settled || own > settled && lsn <= self.durable
     }
 
     /// Whether a write quorum is known to hold this tag of a large value, or a higher one.

@@ -15,7 +15,7 @@ impl Abd {
             Some(held) if held.version.value_bytes() >= COMPARED_BYTES_MIN.get() => {
                 (held.version.tag, held.lsn)
             }
-            // Only a write relies on this tag. If a crash loses it, the writer has chosen a higher one all the same.
+            // No read counts this replica as a holder of this tag. If a crash loses it, a writer has chosen a higher one all the same.
             Some(held) => (held.version.tag, Lsn::ZERO),
             None => (Tag::ZERO, Lsn::ZERO),
         };
