@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_kernel::client::AnswerBuilder;
-use qlab_kernel::{NodeId, NodeSet, Request, Sequence, SessionId, Sink, Time, Wire, mutant};
+use qlab_kernel::{NodeId, NodeSet, Request, Sequence, SessionId, Sink, Time, Wire};
 use qlab_parts::Votes;
 use qlab_parts::votes::introduction::Introduction;
 use qlab_parts::votes::responders::Responders;
@@ -115,6 +115,19 @@ struct Session {
 impl Bundle {
     fn connections(&self) -> usize {
         self.connected.iter().filter(|connected| **connected).count()
+    }
+
+    /// Notes a new connection. Returns whether the driver must send its commands again, now that `enough` replicas are connected.
+    fn connect(&mut self, place: usize, enough: usize) -> bool {
+        self.connected[place] = true;
+        // After a restart of all replicas, connections may be replaced one by one, so the bundle stays up.
+        let lacks_quorum = self.connected.len() - self.interrupted.len() < enough;
+        if self.up && !lacks_quorum || self.connections() < enough {
+            return false;
+        }
+        self.up = true;
+        self.interrupted = self.interrupted.iter().filter(|it| !self.connected[usize::from(it.0)]).collect();
+        true
     }
 }
 
@@ -288,15 +301,8 @@ impl<P: Prove> Voting<P> {
         let enough = self.replicas.len() - (self.group(link).votes.matching() - 1);
         let primary = self.group(link).primary;
         let bundle = &mut self.bundles[link];
-        bundle.connected[place] = true;
         bundle.sessions.values_mut().for_each(|session| session.is_introduced = false);
-        // After a restart of all replicas, connections may be replaced one by one, so the bundle stays up.
-        let lacks_quorum = self.replicas.len() - bundle.interrupted.len() < enough;
-        mutant!("client: replaced connections get no probe", lacks_quorum = false);
-        if (!bundle.up || lacks_quorum) && bundle.connections() >= enough {
-            bundle.up = true;
-            bundle.interrupted =
-                bundle.interrupted.iter().filter(|it| !bundle.connected[usize::from(it.0)]).collect();
+        if bundle.connect(place, enough) {
             self.output.push(Event::Up { link });
         } else if bundle.up && bundle.has_bypassed && primary == Some(place) {
             // Backups keep only a few of the requests that they got in its place.
@@ -439,5 +445,27 @@ impl<P: Prove> Target for Voting<P> {
                 return events.append(&mut self.output);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_are_sent_again_once_connections_that_were_replaced_one_by_one_leave_no_quorum_with_them() {
+        let mut bundle = Bundle {
+            connected: vec![true; 4],
+            up: true,
+            has_bypassed: false,
+            interrupted: NodeSet::EMPTY,
+            sessions: BTreeMap::new(),
+        };
+        let sends_again = [0, 1, 2, 3].map(|replica: u16| {
+            bundle.connected[usize::from(replica)] = false;
+            bundle.interrupted.insert(NodeId(replica));
+            bundle.connect(replica.into(), 3)
+        });
+        assert_eq!(sends_again, [false, true, false, true]);
     }
 }
