@@ -162,6 +162,9 @@ struct Pending {
     was_host_late: bool,
 }
 
+/// What the replicas and the generators say of a turn.
+type Reports = (Attended<Vec<Used>>, Vec<Taken>);
+
 impl Taker<'_, '_> {
     /// Answers calls until there are no more, or until the load has ended.
     fn follow(&mut self, line: Line) -> anyhow::Result<()> {
@@ -358,11 +361,7 @@ impl Taker<'_, '_> {
     }
 
     /// Gives the replicas a duty, and the generators a load with its notice, if there is one. `None` if the load has ended.
-    fn attend(
-        &mut self,
-        duty: Duty,
-        load: Option<(Offer, Duration)>,
-    ) -> anyhow::Result<Option<(Attended<Vec<Used>>, Vec<Taken>)>> {
+    fn attend(&mut self, duty: Duty, load: Option<(Offer, Duration)>) -> anyhow::Result<Option<Reports>> {
         let mut taken = Some(Vec::new());
         let attended = if let Some(coordinator) = self.trial.coordinator() {
             let generators = if load.is_some() { self.joined.len() } else { 0 };

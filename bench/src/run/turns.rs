@@ -76,11 +76,7 @@ impl<'scope> Seat<'scope> {
 
 /// The replies of these clusters to a call; `None` for one whose load has ended. Other hosts queue the turns themselves, so
 /// they get all calls at once. Otherwise a cluster is called when its reply is asked for.
-fn call_all<'a>(
-    seats: Vec<&'a Seat<'_>>,
-    call: Call,
-    are_queued: bool,
-) -> impl Iterator<Item = Option<Reply>> {
+fn call_all(seats: Vec<&Seat<'_>>, call: Call, are_queued: bool) -> impl Iterator<Item = Option<Reply>> {
     if are_queued {
         seats.iter().for_each(|seat| _ = seat.calls.send(call));
     }
