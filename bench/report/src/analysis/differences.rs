@@ -99,8 +99,8 @@ mod tests {
     #[test]
     fn recorded_conditions_differ_and_unrecorded_ones_do_not() {
         let manifest = |filesystem: &str, profile: &str| {
-            let mut manifest = Manifest::default();
-            manifest.machine = Machine { cores: 2, filesystem: filesystem.into(), ..Machine::default() };
+            let machine = Machine { cores: 2, filesystem: filesystem.into(), ..Machine::default() };
+            let mut manifest = Manifest { machine, ..Manifest::default() };
             manifest.code.profile = profile.into();
             manifest
         };
