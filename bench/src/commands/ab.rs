@@ -85,7 +85,7 @@ A row that cannot take turns gives CANNOT TELL, unless another is SLOWER.
 Without it, the versions run together on one processor, and the processor time
 of an operation decides. That also works with faults, and with version 0.3.0.
 The new version is also SLOWER with half the throughput, or if at a low rate
-it needs 5 % more syncs, messages or processor time, or 50 % more median latency.
+it needs 5 % more syncs, messages or processor time, or a 50 % higher p50.
 
 Examples:
   qlab ab main --turns                 a git revision against this program

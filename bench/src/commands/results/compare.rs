@@ -15,10 +15,10 @@ use crate::common::exit::{self, FAILED, UNKNOWN};
 use crate::common::flags::path;
 
 const HELP: &str = "\
-These figures decide: throughput under closed loads, p50 and p99 under open ones,
-capacity, outages, visibility, failures, and the counts of closed:1. A speed is
-compared as its ratio to the floor of the same run, which the host machine
-hardly moves. A test needs four rounds in each run, or three in turns.
+These figures decide: throughput under closed loads, p50 and p99 under open
+ones, capacity, outages, visibility, failures, and the counts of closed:1. A
+speed is compared as its ratio to the floor of the same run, which the host
+machine hardly moves. A test needs four rounds in each run, or three in turns.
 
 \"No change\" needs an interval within the threshold; otherwise the result is
 \"cannot tell\". --all shows every figure that --slo can bound.
