@@ -21,7 +21,7 @@ use crate::common::processors::FOREIGN_SHARE_MAX;
 use crate::measure::Measurement;
 use crate::measure::effects::undisturbed_slices;
 
-/// Share of one processor above which the generator's thread is busy.
+/// Share of one processor above which the generator's thread counts as the bottleneck.
 const GENERATOR_CPU_SHARE_MAX: f64 = 0.9;
 /// Errors and unknown outcomes per operation above which a row is suspect.
 const ERROR_SHARE_SUSPECT: f64 = 0.001;
@@ -78,9 +78,6 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
     let (total, window) = (outcome.recorder.total(), outcome.recorder.span());
     let failed = facts.failed_share();
     let generator_share = outcome.busiest_cpu_ns as f64 / facts.measured.window.length.as_nanos() as f64;
-    // A busy generator makes larger batches, and may then keep up with twice the rate. Only its lag shows that it does not.
-    let is_generator_bound =
-        generator_share > GENERATOR_CPU_SHARE_MAX && (!facts.is_open_loop || facts.is_late());
     let answered = samples(total.answered, outcome.counters.operations_per_request());
     let verdict = facts.measured.judgement.verdict;
     let is_silent = silence(facts.measured, !facts.is_open_loop)
@@ -90,7 +87,7 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
     let stalls_by_itself =
         !is_noisy || turns().any(|turn| turn.noise.is_none() && turn.max_ns >= Some(SILENCE_NS_MAX));
     let doubts = [
-        (is_generator_bound, Reason::GeneratorBound),
+        (generator_share > GENERATOR_CPU_SHARE_MAX, Reason::GeneratorBound),
         (facts.is_late() && !is_noisy, Reason::LateSend),
         (!facts.is_steady(), Reason::NotSteady),
         (failed > ERROR_SHARE_SUSPECT, Reason::Errors),
@@ -401,20 +398,6 @@ mod tests {
             validity(&Facts { has_small_buffers, ..facts(&measured) }).1.contains(&Reason::MachineBusy)
         };
         assert_eq!([is_doubted(true, 1), is_doubted(true, 0), is_doubted(false, 1)], [true, false, false]);
-    }
-
-    #[test]
-    fn a_busy_generator_limits_an_open_loop_only_if_it_sends_late() {
-        let is_bound = |is_open_loop, lag_ns: u64| {
-            let mut measured = measured(&[(200, 200); 6], None);
-            measured.outcome.busiest_cpu_ns = 6 * SLICE_NS * 95 / 100;
-            for intended_ns in 0..100 {
-                let times = Times { intended_ns, sent_ns: intended_ns + lag_ns, completed_ns: 9_000_000 };
-                measured.outcome.recorder.answered(Class::Write, times, false);
-            }
-            validity(&Facts { is_open_loop, ..facts(&measured) }).1.contains(&Reason::GeneratorBound)
-        };
-        assert_eq!([is_bound(true, 10), is_bound(true, 8_000_000), is_bound(false, 10)], [false, true, true]);
     }
 
     #[test]
