@@ -53,7 +53,8 @@ pub struct EPaxos {
     /// The last answer to each peer's fetches, and when it was sent.
     pub(crate) last_answers: BTreeMap<NodeId, (Start, Time)>,
     pub(crate) next_tick: Time,
-    pub(crate) next_report: Time,
+    /// Whether the next tick reports no progress.
+    pub(crate) skips_report: bool,
     /// The record for which the messages of the last tick wait.
     pub(crate) tick_record: Lsn,
     pub(crate) outbox: Outbox<Step>,
@@ -167,7 +168,7 @@ impl EPaxos {
             catch_up: None,
             last_answers: BTreeMap::new(),
             next_tick: now,
-            next_report: now,
+            skips_report: false,
             tick_record: Lsn::ZERO,
             outbox: Outbox::new(seat.peers()),
             own_steps: VecDeque::new(),

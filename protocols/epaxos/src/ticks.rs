@@ -88,12 +88,10 @@ impl EPaxos {
     }
 
     fn report_progress(&mut self) {
-        if self.now < self.next_report {
+        if std::mem::take(&mut self.skips_report) {
             return;
         }
-        if self.seat.members.len() > SMALL_CLUSTER_MAX {
-            self.next_report = self.next_tick + self.next_tick.since(self.now) / 2;
-        }
+        self.skips_report = self.seat.members.len() > SMALL_CLUSTER_MAX;
         for peer in self.peers.iter() {
             let committed = self.instances.committed.clone();
             let discarded = self.instances.floor.discarded.clone();
