@@ -10,14 +10,19 @@ use crate::{cells, list, temp_dir};
 /// Machines whose cores are full at about a thousand operations a second. The kernel does that work, so the build does not matter.
 const SLOW: &str = "processor = 'reference'\nspeed = 20\nsync = '200us'\ndisk_bandwidth = '10 GB/s'\n\
                     costs.send_per_kb = '4ms'\ncosts.receive_per_kb = '4ms'\n";
-const CELL: &str = "--connections 4 --datagram-bytes 1452 --repeats 1 --warmup 200ms --measure 500ms";
+const CELL: &str = "--connections 4 --datagram-bytes 1452 --repeats 1";
+const WINDOW: &str = "--warmup 200ms --measure 500ms";
 const SATURATED: &str = "--load closed:16 --value-bytes 1000";
 const SEARCHED: &str = "--load capacity:p50=20ms --value-bytes 1000";
 /// Two predictions of one thing differ by less. Two searches may end a step apart.
 const NOISE: f64 = 0.87;
 
 fn predicted(cluster: &str, flags: &str) -> Value {
-    predict_in(temp_dir().path(), cluster, &format!("{CELL} {flags}")).exits(0).json()
+    predicted_in(WINDOW, cluster, flags)
+}
+
+fn predicted_in(window: &str, cluster: &str, flags: &str) -> Value {
+    predict_in(temp_dir().path(), cluster, &format!("{CELL} {window} {flags}")).exits(0).json()
 }
 
 /// The throughput or the capacity of each system.
@@ -29,10 +34,10 @@ fn rates(printed: &Value) -> BTreeMap<String, f64> {
     rows.iter().map(|row| (row["system"].as_str().unwrap().to_owned(), row[key].as_f64().unwrap())).collect()
 }
 
-fn assert_machines_and_fewer_replicas_help(load: &str) {
+fn assert_machines_and_fewer_replicas_help(window: &str, load: &str) {
     let flags = format!("--system unreplicated,raft {load}");
     let shared = format!("{SLOW}[[machine]]\ncores = 2\nreplicas = 'all'\nclients = true");
-    let [apart, shared] = [SLOW, &shared].map(|cluster| rates(&predicted(cluster, &flags)));
+    let [apart, shared] = [SLOW, &shared].map(|cluster| rates(&predicted_in(window, cluster, &flags)));
     for system in ["unreplicated", "raft"] {
         assert!(apart[system] >= NOISE * shared[system], "{apart:?} {shared:?}");
     }
@@ -41,12 +46,16 @@ fn assert_machines_and_fewer_replicas_help(load: &str) {
 
 #[test]
 fn saturated_a_machine_each_is_no_slower_than_one_and_a_single_server_no_slower_than_raft() {
-    assert_machines_and_fewer_replicas_help(SATURATED);
+    // A short queue moves in one or two batches, between which a single server is idle. The window must hold many batches.
+    assert_machines_and_fewer_replicas_help(
+        "--warmup 1s --measure 2s",
+        "--load closed:512 --value-bytes 1000",
+    );
 }
 
 #[test]
 fn searched_a_machine_each_is_no_slower_than_one_and_a_single_server_no_slower_than_raft() {
-    assert_machines_and_fewer_replicas_help(SEARCHED);
+    assert_machines_and_fewer_replicas_help(WINDOW, SEARCHED);
 }
 
 /// Asserts that no doubled resource harms Raft, and returns the output and the gains.

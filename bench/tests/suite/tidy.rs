@@ -73,11 +73,7 @@ const HOMES: [(&str, &str); 13] = [
 
 /// Other files that may have the names of systems as strings: the file, the names, and why they are data.
 const NAMES_AS_DATA: &[(&str, &str, &str)] = &[
-    (
-        "bench/src/stack/mutants.rs",
-        "raft gossip epaxos paxos jolteon",
-        "the systems in which seeded bugs show",
-    ),
+    ("bench/src/stack/mutants.rs", "raft gossip epaxos paxos", "the systems in which seeded bugs show"),
     (
         "bench/report/src/analysis/floors.rs",
         "unreplicated maelstrom maelstrom-floor",
