@@ -79,13 +79,13 @@ of 5 % to be ruled out, and state the worst change of each figure. A p99 that
 rises by half is SLOWER, and so is a version that alone does not keep up.
 
 With --turns, the versions take the load in short turns. Throughput, median
-latency and processor time of every row decide, and FLAGS may name a plan.
+latency and CPU time of every row decide, and FLAGS may name a plan.
 A row that cannot take turns gives CANNOT TELL, unless another is SLOWER.
 
-Without it, the versions run together on one processor, and the processor time
+Without it, the versions run together on one core, and the CPU time
 of an operation decides. That also works with faults, and with version 0.3.0.
 The new version is also SLOWER with half the throughput, or if at a low rate
-it needs 5 % more syncs, messages or processor time, or a 50 % higher p50.
+it needs 5 % more syncs, messages or CPU time, or a 50 % higher p50.
 
 Examples:
   qlab ab main --turns                 a git revision against this program
@@ -125,7 +125,7 @@ pub struct AbArgs {
     /// Duration of each measurement with --load [default: 1s]. With --turns, by default 8 turns.
     #[arg(long, value_name = "TIME", value_parser = plain_time)]
     pub measure: Option<String>,
-    /// Give the versions the load in turns of this length, 200ms if none is given, and judge throughput and median latency as closely as processor time.
+    /// Give the versions the load in turns of this length, 200ms if none is given, and judge throughput, median latency and CPU time.
     #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "200ms", value_parser = turn)]
     pub(crate) turns: Option<Duration>,
     /// Print one JSON object with the rows of all rounds instead of the table.
