@@ -7,6 +7,7 @@ use std::{
     hash::{BuildHasher, Hasher, RandomState},
     io::Write,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use serde::Serialize;
@@ -261,12 +262,23 @@ fn new_file(path: &Path) -> Result<File, RunError> {
     File::options().append(true).create_new(true).open(path).map_err(at(path))
 }
 
+/// Attempts to lock a run, 10 ms apart.
+const LOCK_ATTEMPTS: u32 = 300;
+
 /// Locks a run for this process; `None` if another one has. A file system without locks lets every process have it.
 fn lock(dir: &Path) -> Result<Option<File>, RunError> {
     let path = dir.join(PLAN_FILE);
     // NFS locks only files that are open for writing.
     let file = File::options().append(true).open(&path).map_err(at(&path))?;
-    Ok((!matches!(file.try_lock(), Err(TryLockError::WouldBlock))).then_some(file))
+    // A child shares the lock from its fork until its exec, so the lock can outlast a killed qlab for a moment.
+    for _ in 0..LOCK_ATTEMPTS {
+        if !matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
+            return Ok(Some(file));
+        }
+        #[expect(clippy::disallowed_methods, reason = "a lock cannot be awaited with a timeout")]
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    Ok(None)
 }
 
 fn write_file(path: &Path, bytes: &[u8]) -> Result<(), RunError> {
