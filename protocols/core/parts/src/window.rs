@@ -85,6 +85,13 @@ impl Window {
         waits
     }
 
+    /// Whether this entry was sent, and the transport is still delivering it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_under_way(&self, index: Index, path: Path) -> bool {
+        self.sent.iter().any(|(sent, at)| sent.index == index && path.fate(*at) == Fate::UnderWay)
+    }
+
     /// The entries in flight, oldest first.
     pub fn sent(&self) -> impl DoubleEndedIterator<Item = &Sent> {
         self.sent.iter().map(|(sent, _)| sent)

@@ -428,7 +428,7 @@ impl Leader {
         }
     }
 
-    fn stream(&mut self, node: NodeId) -> Option<&mut Stream> {
+    pub(super) fn stream(&mut self, node: NodeId) -> Option<&mut Stream> {
         self.streams.iter_mut().find(|stream| stream.node == node)
     }
 

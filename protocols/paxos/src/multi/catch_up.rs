@@ -8,9 +8,13 @@
 //! A question that acknowledges less than the last answer reports a gap. It is ignored while that answer is
 //! under way, and otherwise answered from the gap on.
 //!
+//! A leader also sends values as accepts, and a value should cross the link once. So it ignores a question for
+//! a slot whose accept is under way, and sends no accepts for the slots of an answer. Those are chosen, so no
+//! quorum needs them.
+//!
 //! Answers hold only chosen values, so neither their size nor their time matters for safety. Each has at
-//! least one slot or chunk, no answer stays under way, and a replica repeats its question while it is behind.
-//! So it catches up.
+//! least one slot or chunk, no answer or accept stays under way, and a replica repeats its question while it
+//! is behind. So it catches up.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,6 +26,7 @@ use qlab_parts::Snapshot;
 use qlab_parts::internal::BulkWindow;
 
 use super::message::Message;
+use super::stream::Stream;
 use super::{MultiPaxos, Role};
 
 /// How long a snapshot is kept for a replica that has stopped asking, in multiples of `election_timeout_max`.
@@ -113,7 +118,10 @@ impl MultiPaxos {
             self.send_snapshot(now, from, effects);
         } else {
             learner.snapshot = None;
-            self.send_slots(now, from, first, effects);
+            if !self.stream(from).is_some_and(|stream| stream.window.is_under_way(first, effects.path(from)))
+            {
+                self.send_slots(now, from, first, effects);
+            }
         }
     }
 
@@ -145,6 +153,9 @@ impl MultiPaxos {
             // Early: a chosen value is durable on a quorum, whatever this replica loses in a crash.
             effects.send_early(to, Message::Chosen { index, batch, last });
             if last {
+                if let Some(stream) = self.stream(to) {
+                    stream.skip_to(index.next());
+                }
                 return;
             }
         }
@@ -167,6 +178,12 @@ impl MultiPaxos {
                 return;
             }
         }
+    }
+
+    /// The accepts to a replica, if this one leads.
+    fn stream(&mut self, to: NodeId) -> Option<&mut Stream> {
+        let Role::Leader(leader) = &mut self.role else { return None };
+        leader.stream(to)
     }
 
     /// Whether a leader serves clients, as far as this replica knows.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use qlab_driver::cluster::Cluster;
 use qlab_kernel::{Index, Input, NodeId, NodeSet, Outgoing, Wire};
 use qlab_paxos::MultiPaxos;
-use qlab_paxos::multi::{Config, Message};
+use qlab_paxos::multi::{Config, Message, Span};
 
 use super::restart::{elect, write};
 use super::{DELIVERED, UNDER_WAY};
@@ -67,13 +67,15 @@ fn a_snapshot_for_a_returning_follower_makes_only_a_short_queue_at_the_leader() 
 
 #[test]
 fn a_repeated_question_is_ignored_while_its_answer_is_under_way() {
-    let (mut cluster, leader, from) = with_a_late_follower(&Config::default(), 100);
+    // Only the first slot has an accept in flight.
+    let config = Config { window_entries: 1, ..Config::default() };
+    let (mut cluster, leader, from) = with_a_late_follower(&config, 100);
     let leader = &mut cluster.members[leader];
     let ballot = leader.core().promised();
     let learn = |first| Message::Learn { first: Index(first), image: Index::ZERO, have_bytes: 0 };
     let rival = ballot.next_of(from);
     let fetch = |index| Message::Fetch { ballot: rival, index: Index(index), accepted_in: ballot };
-    for (question, next) in [(learn(1), learn(50)), (fetch(1), fetch(2))] {
+    for (question, next) in [(learn(2), learn(50)), (fetch(1), fetch(2))] {
         let mut is_answered = |paths: &[_], message: &Message| {
             leader.set_paths(paths);
             leader.give(Input::Message { from, message: message.clone() });
@@ -97,4 +99,28 @@ fn a_proposed_value_is_not_sent_again_while_it_is_under_way() {
         cluster.pass(Duration::from_secs(1));
         assert_eq!(cluster.members[leader].core().chosen(), Index(chosen));
     }
+}
+
+#[test]
+fn a_chosen_value_goes_to_a_slow_follower_as_an_accept_or_as_an_answer_and_not_as_both() {
+    let config = Config { window_entries: 2, ..Config::default() };
+    let (mut cluster, leader, from) = with_a_late_follower(&config, 10);
+    let leader = &mut cluster.members[leader];
+    leader.set_paths(&UNDER_WAY);
+    let ballot = leader.core().promised();
+    let mut slots_sent_after = |message| {
+        leader.give(Input::Message { from, message });
+        let slot = |sent: Outgoing<Message>| match sent.message {
+            Message::Accept { index, .. } | Message::Chosen { index, .. } => Some(index.0),
+            _ => None,
+        };
+        Vec::from_iter(std::mem::take(&mut leader.sends).into_iter().filter_map(slot))
+    };
+    let learn = |first| Message::Learn { first: Index(first), image: Index::ZERO, have_bytes: 0 };
+    assert!(slots_sent_after(learn(1)).is_empty(), "the accepts of two slots are under way");
+    let answered = slots_sent_after(learn(3));
+    assert_eq!(answered.first(), Some(&3));
+    let spans = vec![Span { first: Index(1), last: Index(2) }];
+    let accepts = slots_sent_after(Message::Accepted { ballot, spans });
+    assert!(accepts.iter().all(|slot| !answered.contains(slot)), "{answered:?}, then {accepts:?}");
 }
