@@ -152,7 +152,8 @@ impl Driver {
     fn move_on(&mut self, link: usize, is_loss: bool, now_ns: u64) {
         if self.links[link].up {
             self.links[link].is_kept = self.may_be_censored && !self.has_new_leader(link);
-            self.begin_move(link, Move { to: None, at_ns: now_ns, waits_since_ns: None, is_loss }, now_ns);
+            let to = self.returning.remove(&link);
+            self.begin_move(link, Move { to, at_ns: now_ns, waits_since_ns: None, is_loss }, now_ns);
         }
     }
 

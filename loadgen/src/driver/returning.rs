@@ -2,7 +2,8 @@
 //!
 //! Without a leader, nothing else spreads the clients again, and one replica could keep the whole load.
 //! A session may belong to its replica, so a move can lose the outcomes of writes. Therefore a returning
-//! connection sends no new commands, waits for its answers, and then opens new sessions.
+//! connection sends no new commands, waits for its answers, and then opens new sessions. If its replica
+//! falls silent meanwhile, it goes home at once.
 
 use qlab_kernel::{NodeId, mutant};
 

@@ -133,6 +133,15 @@ fn a_connection_returns_home_only_when_its_commands_are_answered() {
 }
 
 #[test]
+fn a_returning_connection_that_must_leave_its_replica_goes_home() {
+    let mut outage = Outage::loaded("closed:10", 1, false);
+    outage.pass(10, STALLED);
+    outage.world.driver.return_home(0, NodeId(2));
+    outage.pass(2 * TIMEOUT_MS, STALLED);
+    assert_eq!(outage.world.redirects.first(), Some(&(0, Some(NodeId(2)))));
+}
+
+#[test]
 fn only_a_bound_session_without_unanswered_writes_is_renewed_on_a_new_connection() {
     for (is_bound, read_fraction, expected) in [(true, "1", true), (true, "0", false), (false, "1", false)] {
         let mut world = World::open(driver("closed:4", read_fraction, config(1, 1, 64)));
