@@ -10,6 +10,9 @@ use qlab_parts::internal::AHEAD;
 
 use crate::Driver;
 
+/// Commands that are executed between two looks at the clock, at least.
+const COMMANDS_PER_LOOK: usize = 1024;
+
 /// The ticket of requests that the replica makes itself.
 const OWN_TICKET: Ticket = Ticket(u64::MAX);
 
@@ -49,6 +52,8 @@ pub struct Replica<P: Protocol> {
     me: NodeId,
     /// The snapshots that the core has requested. It receives them with the next burst.
     images: Vec<(Index, Image)>,
+    /// The commits that [`serve_until`](Self::serve_until) has left for the next burst.
+    postponed: Vec<Commit>,
 }
 
 impl<P: Protocol> Replica<P> {
@@ -65,7 +70,7 @@ impl<P: Protocol> Replica<P> {
             application.act_in_unison();
         }
         let driver = Driver::recover(seat, config, now, records, durable);
-        Self { driver, application, me: seat.me, images: Vec::new() }
+        Self { driver, application, me: seat.me, images: Vec::new(), postponed: Vec::new() }
     }
 
     /// Runs a burst. The journal is durable up to `durable`, and `inputs` have arrived. `tamper` is for [`Driver::end`].
@@ -109,20 +114,54 @@ impl<P: Protocol> Replica<P> {
         &mut self,
         clock: impl Fn() -> Time,
         clients: &mut impl Clients,
+        watch: impl FnMut(News<'_>, &Chain),
+    ) -> Result<(), RestoreError> {
+        self.serve_until(Time(u64::MAX), clock, clients, watch)
+    }
+
+    /// As [`serve`](Self::serve), but a leader that is still executing at `until` leaves the other commits for
+    /// the next burst. Its heartbeats wait for the end of this one.
+    ///
+    /// The core cannot notice. Commits keep their order, and only entries and queries are postponed, of which it
+    /// hears nothing. Any other commit, and the loss of the leadership, makes all of them due. A postponed query
+    /// reads the same state as it would have at once.
+    #[doc(hidden)]
+    pub fn serve_until(
+        &mut self,
+        until: Time,
+        clock: impl Fn() -> Time,
+        clients: &mut impl Clients,
         mut watch: impl FnMut(News<'_>, &Chain),
     ) -> Result<(), RestoreError> {
-        let mut commits = self.driver.take_commits();
-        while let Some(group) = commits.as_slice().chunks(AHEAD).next() {
+        let (leads, mut earlier) = (self.leads(), std::mem::take(&mut self.postponed));
+        let mut commits = if earlier.is_empty() {
+            self.driver.take_commits()
+        } else {
+            earlier.extend(self.driver.take_commits());
+            earlier.drain(..)
+        };
+        let mut commands = 0;
+        'executing: while let Some(group) = commits.as_slice().chunks(AHEAD).next() {
             // Reads outside the log have a commit each.
             self.application.prefetch(group.iter().filter_map(|commit| match commit {
                 Commit::Query { batch, .. } => Some(batch),
                 _ => None,
             }));
-            for commit in commits.by_ref().take(AHEAD) {
+            for _ in 0..group.len() {
+                if leads && commands >= COMMANDS_PER_LOOK {
+                    commands = 0;
+                    if clock() >= until && commits.as_slice().iter().all(may_wait) {
+                        break 'executing;
+                    }
+                }
+                let Some(commit) = commits.next() else { break };
+                if let Commit::Apply { batch, .. } = &commit {
+                    commands += batch.commands();
+                }
                 self.images.extend(execute(&mut self.application, commit, &clock, clients, &mut watch)?);
             }
         }
-        drop(commits);
+        self.postponed.extend(commits);
         self.application.conclude(clock(), clients);
         let chain = self.application.chain();
         answers::pack(self.driver.take_replies().inspect(|_| watch(News::Replied, &chain)), clients);
@@ -172,11 +211,21 @@ impl<P: Protocol> Replica<P> {
         !self.images.is_empty()
     }
 
+    /// Whether commits wait for the next burst, which is then due at once.
+    #[doc(hidden)]
+    pub const fn has_postponed(&self) -> bool {
+        !self.postponed.is_empty()
+    }
+
     /// The time at which the next burst is due if no input arrives.
     pub fn deadline(&self) -> Option<Time> {
         let own = self.application.deadline().filter(|_| self.ticks());
         self.driver.core().deadline().into_iter().chain(own).min()
     }
+}
+
+const fn may_wait(commit: &Commit) -> bool {
+    matches!(commit, Commit::Apply { .. } | Commit::Query { .. })
 }
 
 /// Executes one commit. Returns the snapshot for the core if the commit was a capture.

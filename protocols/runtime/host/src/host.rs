@@ -76,6 +76,9 @@ impl Line {
 // Withheld answers fit the part of a queue that `clients` leaves free.
 const _: () = assert!(KEPT_BYTES_MAX <= CLIENT_QUEUE_BYTES / 16);
 
+/// A leader begins no further entry so long after the start of a burst, if it has executed many commands.
+const EXECUTION_TIME_MAX: Duration = Duration::from_millis(25);
+
 const JOURNAL_FAILED: &str = "the journal failed; a replica that cannot write its journal must stop";
 
 /// A replica with its journal, connections and clock.
@@ -127,7 +130,7 @@ impl Host<'_> {
             arrivals.drain(..).for_each(|arrival| self.take_arrival(arrival));
             self.replica.burst(now, durable, self.paths.read(&mut self.endpoint, now));
             self.counts.bursts += 1;
-            self.carry_out(host_now)?;
+            self.carry_out(host_now, now + EXECUTION_TIME_MAX)?;
         }
     }
 
@@ -137,6 +140,7 @@ impl Host<'_> {
         self.back_pressure.end_burst(burst_began, began, backlog);
         let room = match self.pressure {
             Pressure::High => Room::NONE,
+            Pressure::Room if self.replica.has_postponed() => Room::NONE,
             Pressure::Room => self.back_pressure.room(backlog, self.replica.request_room()),
         };
         self.endpoint.limit_clients(room);
@@ -247,8 +251,8 @@ impl Host<'_> {
         self.replica.add_request(Ticket(from.0), request, proof);
     }
 
-    /// Carries out the replica's effects.
-    pub(crate) fn carry_out(&mut self, now: Time) -> anyhow::Result<()> {
+    /// Carries out the replica's effects. `until` limits a leader's execution, by the core's clock.
+    pub(crate) fn carry_out(&mut self, now: Time, until: Time) -> anyhow::Result<()> {
         self.pressure = self.replica.write(now, &mut self.journal).context(JOURNAL_FAILED)?;
         self.replica.send(&mut self.endpoint, &mut self.paths, &mut self.counts);
         self.replica.observe(now, &mut self.tracer, &mut self.observations);
@@ -256,8 +260,11 @@ impl Host<'_> {
         let (elected_before, is_counted) = (self.counts.elected, model::is_counted());
         let served_before = served_commands(&self.counts);
         let Self { counts, observations, tracer, core_clock, .. } = self;
-        let served =
-            self.replica.serve(&|| core_clock.read(clock::now()), &mut self.clients, &mut |news, _| {
+        let served = self.replica.serve(
+            until,
+            &|| core_clock.read(clock::now()),
+            &mut self.clients,
+            &mut |news, _| {
                 count(counts, &news);
                 if is_counted {
                     counted::served(&news);
@@ -268,7 +275,8 @@ impl Host<'_> {
                 {
                     tracing::info!(?event);
                 }
-            });
+            },
+        );
         served.context("a snapshot cannot be restored")?;
         if self.counts.elected > elected_before && self.replica.leads() {
             self.clients.announce(self.endpoint.node());

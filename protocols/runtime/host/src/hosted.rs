@@ -34,12 +34,14 @@ pub(crate) trait Hosted {
     fn observe(&mut self, now: Time, tracer: &mut Tracer, observations: &mut Observations);
     fn serve(
         &mut self,
+        until: Time,
         now: &dyn Fn() -> Time,
         clients: &mut Clients,
         watch: &mut dyn FnMut(News<'_>, &Chain),
     ) -> Result<(), RestoreError>;
     /// Whether a burst is due without an input from a connection.
     fn has_news(&self, durable: Lsn) -> bool;
+    fn has_postponed(&self) -> bool;
     fn deadline(&self) -> Option<Time>;
     fn backlog(&self) -> usize;
     fn request_room(&self) -> usize;
@@ -138,15 +140,20 @@ impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
 
     fn serve(
         &mut self,
+        until: Time,
         now: &dyn Fn() -> Time,
         clients: &mut Clients,
         watch: &mut dyn FnMut(News<'_>, &Chain),
     ) -> Result<(), RestoreError> {
-        self.replica.serve(now, clients, watch)
+        self.replica.serve_until(until, now, clients, watch)
     }
 
     fn has_news(&self, durable: Lsn) -> bool {
-        durable > self.replica.driver().durable() || self.replica.has_image()
+        durable > self.replica.driver().durable() || self.replica.has_image() || self.has_postponed()
+    }
+
+    fn has_postponed(&self) -> bool {
+        self.replica.has_postponed()
     }
 
     fn deadline(&self) -> Option<Time> {

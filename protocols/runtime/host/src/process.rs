@@ -131,7 +131,8 @@ fn serve_any(
         memory,
     };
     // Restores the state machine.
-    host.carry_out(clock::now())?;
+    // A replica is ready when it has executed its whole log.
+    host.carry_out(clock::now(), qlab_kernel::Time(u64::MAX))?;
     report(&Report::Ready { recovered_index: host.replica.chain().index.0 });
     host.run()
 }
