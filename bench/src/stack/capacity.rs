@@ -37,6 +37,8 @@ pub(super) struct Capacity {
     /// The highest throughput, and the outstanding requests that gave it.
     pub(super) per_s: f64,
     pub(super) outstanding: u32,
+    /// The mean size of an answer in that loop.
+    pub(super) answer_bytes: f64,
     /// The bytes in datagrams for an operation of the first loop, which shares few messages with others.
     pub(super) unqueued_bytes: f64,
     /// The operations of that loop.
@@ -71,7 +73,7 @@ impl<'a> Search<'a> {
             self.best.unqueued_operations = load.end().census.answers;
         }
         if per_s > before_per_s {
-            self.best = Capacity { per_s, outstanding, ..self.best };
+            self.best = Capacity { per_s, outstanding, answer_bytes: load.answer_bytes(), ..self.best };
         }
         let queue_max = (per_s * TIMEOUT_SHARE * load.client_timeout.as_secs_f64()) as u32;
         let deeper = (GROWTH_MAX * outstanding).min(queue_max).min(outstanding_max(self.conditions));
@@ -85,6 +87,7 @@ impl<'a> Search<'a> {
     pub(super) fn correct(&mut self, load: &Load) {
         if load.end().census.answers > 0 {
             self.best.per_s = throughput_per_s(self.conditions, load, Duration::ZERO);
+            self.best.answer_bytes = load.answer_bytes();
         }
     }
 

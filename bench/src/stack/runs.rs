@@ -8,7 +8,7 @@ use qlab_loadgen::history::HISTORY_OPERATIONS_MAX;
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::Slice;
 use qlab_loadgen::run::{RunError, Spec};
-use qlab_os::model::census::{self, Census, Sample};
+use qlab_os::model::census::{self, Census, Period, Sample};
 use qlab_os::model::{self, Digest, SeatUsage};
 use qlab_report::Verdict;
 
@@ -82,6 +82,8 @@ pub(super) struct Load {
     pub(super) converged_after: Option<Duration>,
     /// The highest use of a replica's link, in either direction.
     pub(super) link_use: f64,
+    /// The bytes of all answers to clients.
+    pub(super) answered_bytes: u64,
     pub(super) struck: Vec<Kind>,
     /// Whether every key was read after the load.
     pub(super) is_read_back: bool,
@@ -197,7 +199,7 @@ impl Failure {
 impl Load {
     fn of(measured: Measurement, seats: &[SeatUsage], spec: &Spec, record: &Record) -> Self {
         let Measurement { outcome, window, strikes, judgement, .. } = measured;
-        let samples = &record.period(Stage::Load).expect("a run with results had a load").samples;
+        let Period { samples, traffic } = record.period(Stage::Load).expect("a run with results had a load");
         let first = samples[0];
         let since_first = |sample: &Sample| Sample {
             at_ns: sample.at_ns - first.at_ns,
@@ -211,6 +213,7 @@ impl Load {
             client_timeout: spec.timeout,
             converged_after: window.converged_after_ns.map(Duration::from_nanos),
             link_use: seats.iter().map(|seat| seat.link_out.max(seat.link_in)).fold(0.0, f64::max),
+            answered_bytes: traffic.get(census::ANSWERS).map_or(0, |answers| answers.bytes),
             struck: strikes.iter().filter(|it| it.at_ns.is_some()).map(|it| it.fault.kind).collect(),
             is_read_back: outcome.verified,
             has_only_reads: !spec.preload && outcome.recorder.class(Class::Write).offered() == 0,
@@ -228,6 +231,11 @@ impl Load {
     /// The sums of the whole load, and the time at which nothing was outstanding any more.
     pub(super) fn end(&self) -> Sample {
         self.samples.last().copied().unwrap_or_default()
+    }
+
+    /// The mean size of an answer.
+    pub(super) fn answer_bytes(&self) -> f64 {
+        self.answered_bytes as f64 / self.end().census.answers.max(1) as f64
     }
 
     /// The first sample from this time on, or else the last one.

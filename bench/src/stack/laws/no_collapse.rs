@@ -10,7 +10,9 @@
 
 use std::time::Duration;
 
+use qlab_host::process::CLIENT_QUEUE_BYTES;
 use qlab_loadgen::keys::KeyDistribution;
+use qlab_quorum::dynamo::SIBLINGS_BYTES_MAX;
 use qlab_report::numbers::{bytes, count};
 use qlab_system::Keys;
 
@@ -56,7 +58,7 @@ pub(super) fn deep_queue(basis: &Basis<'_>, depth: f64) -> Option<Offer> {
     let queue_max = capacity.per_s * QUEUE_TIME_MAX.as_secs_f64();
     let mut most = f64::from(outstanding_max(conditions)).min(queue_max);
     // Siblings may lower the throughput, which lengthens the wait.
-    while most * growth(basis, most as u32) > queue_max {
+    while most * growth(basis, most as u32) > queue_max || !answers_fit(&conditions.point, most as u32) {
         most *= 0.9;
     }
     if most < least {
@@ -80,7 +82,9 @@ pub(super) fn overload(basis: &Basis<'_>) -> Option<Offer> {
     };
     let waiting = outstanding(basis, &offer);
     let added_operations = f64::from(waiting - capacity.outstanding) * (growth(basis, waiting) - 1.0);
-    if added_operations > capacity.per_s * QUEUE_TIME_MAX.as_secs_f64() {
+    if added_operations > capacity.per_s * QUEUE_TIME_MAX.as_secs_f64()
+        || !answers_fit(&conditions.point, waiting)
+    {
         deep_queue(basis, 1.0)
     } else {
         Some(offer)
@@ -111,8 +115,8 @@ pub(super) fn check_throughput(basis: &Basis<'_>, offer: &Offer, load: &Load) ->
     }
     let per_s = throughput_per_s(basis.conditions, load, offer.first_fault());
     let cause = if offer.faults.is_empty() { offer.load() } else { "the overload".to_owned() };
-    let share_min =
-        THROUGHPUT_SHARE_MIN * balance(basis.conditions, offer) / growth(basis, outstanding(basis, offer));
+    let work = growth(basis, outstanding(basis, offer)) * found_values(basis, load);
+    let share_min = THROUGHPUT_SHARE_MIN * balance(basis.conditions, offer) / work;
     if per_s >= share_min * capacity.per_s {
         return Ok(());
     }
@@ -129,8 +133,7 @@ pub(super) fn check_throughput(basis: &Basis<'_>, offer: &Offer, load: &Load) ->
 /// The control of a capacity has given this throughput.
 pub(super) fn check_control(Basis { conditions, capacity }: &Basis<'_>, per_s: f64) -> Result<(), Broken> {
     let point = &conditions.point;
-    let reads_new_keys = point.key_distribution == KeyDistribution::Fresh && point.mix.read_fraction() > 0.0;
-    let defers_work = point.eventual().is_some() || reads_new_keys;
+    let defers_work = point.eventual().is_some() || reads_new_keys(point);
     let share_min = if defers_work { DEFERRING_CONTROL_SHARE_MIN } else { CONTROL_SHARE_MIN };
     let share_min = share_min / siblings(point, capacity.outstanding);
     if per_s >= share_min * capacity.per_s {
@@ -199,6 +202,30 @@ fn balance(conditions: &Conditions, offer: &Offer) -> f64 {
 /// How many times the work of an operation may grow, from the capacity's loop to a deeper one.
 fn growth(Basis { conditions, capacity }: &Basis<'_>, outstanding: u32) -> f64 {
     (siblings(&conditions.point, outstanding) / siblings(&conditions.point, capacity.outstanding)).max(1.0)
+}
+
+/// How many times the bytes of an operation have grown because more reads of new keys found a value, if a link
+/// is full. No operation needs more than one value.
+fn found_values(Basis { conditions, capacity }: &Basis<'_>, load: &Load) -> f64 {
+    let point = &conditions.point;
+    if !reads_new_keys(point) || load.link_use < FULL_LINK || capacity.answer_bytes <= 0.0 {
+        return 1.0;
+    }
+    let needed = point.mix.read_fraction() * f64::from(point.values.mean());
+    (load.answer_bytes().min(needed) / capacity.answer_bytes).max(1.0)
+}
+
+fn reads_new_keys(point: &Point) -> bool {
+    point.key_distribution == KeyDistribution::Fresh && point.mix.read_fraction() > 0.0
+}
+
+/// Whether the queue of a connection holds the answers to its reads. A plan ensures that for single values, but
+/// cannot know the siblings.
+fn answers_fit(point: &Point, outstanding: u32) -> bool {
+    let reads = f64::from(outstanding.div_ceil(point.connections)) * point.mix.read_fraction();
+    let siblings = siblings(point, outstanding);
+    let answer_bytes = (siblings * f64::from(point.values.mean())).min(SIBLINGS_BYTES_MAX as f64);
+    siblings <= 1.0 || reads * answer_bytes <= CLIENT_QUEUE_BYTES as f64
 }
 
 /// The values that an operation meets at its key. The one exception to the law: a store with siblings must

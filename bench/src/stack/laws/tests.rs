@@ -15,8 +15,13 @@ use crate::stack::experiment::Faults;
 use crate::stack::observer::Record;
 use crate::stack::runs::Arrivals;
 
-const CAPACITY: Capacity =
-    Capacity { per_s: 1000.0, outstanding: 64, unqueued_bytes: 1000.0, unqueued_operations: 100 };
+const CAPACITY: Capacity = Capacity {
+    per_s: 1000.0,
+    outstanding: 64,
+    answer_bytes: 100.0,
+    unqueued_bytes: 1000.0,
+    unqueued_operations: 100,
+};
 const SLICE: Duration = Duration::from_millis(100);
 const USUAL_S: f64 = 0.01;
 
@@ -128,6 +133,22 @@ fn a_deep_queue_must_keep_four_fifths_of_the_capacity_until_its_end() {
     assert_eq!(broken(deep, &closed_loop(deep, 750.0, 1.5, 1.5)), [Law::NoCollapse]);
     assert_eq!(broken(deep, &closed_loop(deep, 1000.0, 0.3, 1.5)), [Law::NoCollapse], "it stalls");
     assert_eq!(broken(deep, &closed_loop(deep, 1000.0, 1.5, 5.0)), [], "a few operations are late");
+}
+
+#[test]
+fn reads_of_new_keys_may_slow_a_full_link_only_by_the_values_that_they_find() {
+    let breaks = |keys: &str, per_s, answer_bytes: u64| {
+        let deep = &deep_queue(&format!("read_fraction = 0.5\nvalue_bytes = 300\n{keys}"));
+        let run = changed(closed_loop(deep, per_s, 1.5, 1.5), |load| {
+            (load.link_use, load.answered_bytes) = (1.0, answer_bytes * load.end().census.answers);
+        });
+        broken(deep, &run) == [Law::NoCollapse]
+    };
+    let fresh = "key_distribution = 'fresh'";
+    assert!(!breaks(fresh, 600.0, 150));
+    assert!(breaks(fresh, 600.0, 100), "the answers are as large as before");
+    assert!(breaks(fresh, 450.0, 600), "they are larger than a value");
+    assert!(breaks("", 600.0, 150), "all keys had values before");
 }
 
 #[test]

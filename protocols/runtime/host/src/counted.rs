@@ -48,7 +48,7 @@ pub(crate) fn requested(request: &Request) {
 #[cold]
 pub(crate) fn answered(frame: &Bytes) {
     count(Work::Messages(1));
-    census::report_message("answers", frame.len());
+    census::report_message(census::ANSWERS, frame.len());
 }
 
 /// What the state machine and the core have done.

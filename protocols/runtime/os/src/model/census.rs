@@ -10,6 +10,9 @@ use super::{Model, is_counted, with};
 /// The time between two samples of a period.
 const SAMPLE_INTERVAL_NS: u64 = 10_000_000;
 
+/// The kind of message that a replica sends to a client.
+pub const ANSWERS: &str = "answers";
+
 /// Sums over all processes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Census {
