@@ -70,6 +70,8 @@ impl EPaxos {
         self.next_tick = self.now + self.config.recovery_timeout / TIMEOUT_TICKS as u32;
         // Further messages would only pile up behind a stalled disk.
         if self.journal.durable < self.tick_record {
+            // This tick was the one without a report.
+            self.skips_report = false;
             return;
         }
         self.report_progress();
