@@ -190,11 +190,13 @@ pub(super) fn election(conditions: &Conditions) -> Duration {
 }
 
 /// The capacity that a backlog can count on. Groups that share a core get equal parts of it from the kernel,
-/// and a group without a backlog still uses its part, for smaller batches. Without a leader, the connections
-/// of a faulty replica move to the others, and the one that then has the most limits the load.
+/// and a group without a backlog still uses its part, for smaller batches. Even with a core for each group, the
+/// kernel may put a replica beside the journal of another. Without a leader, the connections of a faulty replica
+/// move to the others, and the one that then has the most limits the load.
 fn assured_per_s(conditions: &Conditions, capacity_per_s: f64) -> f64 {
-    let Point { system, connections, replicas, placement, .. } = &conditions.point;
-    let per_s = capacity_per_s / f64::from(sharing(conditions));
+    let Point { system, connections, replicas, groups, placement, .. } = &conditions.point;
+    let parts = if *groups > 1 { sharing(conditions).max(2) } else { 1 };
+    let per_s = capacity_per_s / f64::from(parts);
     if system.has_leader() || placement.is_some() || *replicas == 1 {
         return per_s;
     }
