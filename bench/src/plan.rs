@@ -70,9 +70,9 @@ use rand_pcg::Pcg64;
 
 pub use clocks::ClockSetup;
 pub use distances::Distances;
-pub(crate) use draft::invalid;
 pub(crate) use draft::systems::without;
 pub use draft::{Draft, PLAN_KEYS, PlanError, flag};
+pub(crate) use draft::{has_ratios, invalid};
 pub(crate) use duration::{HEAVY_BYTES, REST};
 pub(crate) use failover::Failover;
 pub use faults::{Change, End, Fault, Kind, OVERLOAD, Random, Schedule, Victim};
@@ -168,7 +168,7 @@ pub struct Plan {
     /// Duration of each measurement.
     pub measure: Duration,
     /// Duration for which each capacity must hold once more, and at least that of a measurement. If it does not hold, the search steps down.
-    /// By default, only capacities that were searched in turns are confirmed.
+    /// By default, only capacities that were searched in shorter turns are confirmed.
     pub(crate) confirm: Option<Duration>,
     /// Length of a turn, such as `200ms`: the clusters of a round are alive together, and take the load in turns until each has had `measure`.
     /// By default, and with `off`, each has one undivided window.
@@ -309,6 +309,7 @@ impl Plan {
         if self.shuffle {
             shuffle(&mut order, chance);
         }
+        order.retain(|point| self.points[*point].rounds_max.is_none_or(|most| round <= most));
         // A load in percent needs the throughput of another cell. A program of the user that does not work is to fail at once.
         let is_first = |point: &Point| round == 1 && point.system == System::PROGRAM;
         order

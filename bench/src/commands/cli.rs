@@ -321,7 +321,8 @@ pub struct MeasurementArgs {
     /// machine [default: off].
     #[arg(long, value_name = "TIME|off")]
     pub(crate) turns: Option<String>,
-    /// Add rounds until the 95 % interval of every ratio is within this share, such as 5%. Implies --turns 200ms.
+    /// Add rounds until the 95 % interval of every ratio is within this share, such as 5%; implies --turns 200ms. Without ratios,
+    /// it applies to capacities.
     #[arg(long, value_name = "SHARE")]
     pub(crate) precision: Option<String>,
     /// Begin no further round that would end after this time [default: no limit; with --precision 10m].

@@ -21,8 +21,10 @@ use crate::common::processors::FOREIGN_SHARE_MAX;
 use crate::measure::Measurement;
 use crate::measure::effects::undisturbed_slices;
 
-/// Share of one processor above which the generator's thread counts as the bottleneck.
+/// Share of one processor above which the generator's thread is busy. In a closed loop, it then counts as the bottleneck.
 const GENERATOR_CPU_SHARE_MAX: f64 = 0.9;
+/// The median lag from which a busy generator of an open loop does. Its batches grow with the rate, so it is busy long before it lags.
+const GENERATOR_LAG_NS_MAX: u64 = 1_000_000;
 /// Errors and unknown outcomes per operation above which a row is suspect.
 const ERROR_SHARE_SUSPECT: f64 = 0.001;
 /// Errors and unknown outcomes per operation above which a row is invalid.
@@ -87,7 +89,10 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
     let stalls_by_itself =
         !is_noisy || turns().any(|turn| turn.noise.is_none() && turn.max_ns >= Some(SILENCE_NS_MAX));
     let doubts = [
-        (generator_share > GENERATOR_CPU_SHARE_MAX, Reason::GeneratorBound),
+        (
+            generator_share > GENERATOR_CPU_SHARE_MAX && (!facts.is_open_loop || facts.lags()),
+            Reason::GeneratorBound,
+        ),
         (facts.is_late() && !is_noisy, Reason::LateSend),
         (!facts.is_steady(), Reason::NotSteady),
         (failed > ERROR_SHARE_SUSPECT, Reason::Errors),
@@ -241,6 +246,12 @@ impl Facts<'_> {
     /// Whether a silence can be the system's. In an open loop, none is unless an operation has waited that long.
     fn has_waiting_clients(&self) -> bool {
         !self.is_open_loop || self.recorder().total().response.max() >= SILENCE_NS_MAX
+    }
+
+    /// Whether the generator has not kept up with its schedule.
+    fn lags(&self) -> bool {
+        self.recorder().total().lag.value_at_quantile(0.5).saturating_sub(self.gather_ns)
+            > GENERATOR_LAG_NS_MAX
     }
 
     /// Whether the generator sent requests later than they were due, for reasons of its own.

@@ -17,19 +17,21 @@ use qlab_report::manifest::FLAGS;
 use self::expansion::{SIZES, Surroundings};
 use self::reader::Reader;
 use super::groups::GROUPS_MAX;
-use super::keys::REPLICAS_MAX;
+use super::keys::{REPLICAS_MAX, ROUNDS_MAX_KEY, TURN_LENGTH_KEY};
 use super::point::option_table;
 use super::{Plan, Point, Preset, Scalar, Subject, System, TIME_MAX, earlier};
 
 /// Highest number of rounds of a plan.
-const ROUNDS_MAX: i64 = 100;
+pub(super) const ROUNDS_MAX: i64 = 100;
 /// Default duration of a measurement; longer where faults last longer.
 const MEASURE_DEFAULT: Duration = Duration::from_secs(5);
 /// The shortest measurement.
 const MEASURE_MIN: Duration = Duration::from_millis(100);
 /// The shortest turn, and the one that a precision implies.
-const TURN_MIN: Duration = Duration::from_millis(20);
+pub(super) const TURN_MIN: Duration = Duration::from_millis(20);
 const TURN_DEFAULT: Duration = Duration::from_millis(200);
+/// The finest precision of a capacity: half of the widest step of a search.
+const CAPACITY_PRECISION_MIN: f64 = 0.08;
 /// The time that a precision may take by default.
 const MAX_TIME_DEFAULT: Duration = Duration::from_secs(600);
 /// Highest number of points of a plan after expansion.
@@ -183,6 +185,14 @@ impl Draft {
     fn put(&mut self, key: &'static str, given: Setting) {
         self.source = None;
         if PLAN_KEYS.contains(&key) {
+            let replaced = match key {
+                "rounds" | "precision" => Some(ROUNDS_MAX_KEY),
+                "turns" => Some(TURN_LENGTH_KEY),
+                _ => None,
+            };
+            if let Some(replaced) = replaced.filter(|_| given.place.starts_with("--")) {
+                self.cells.iter_mut().for_each(|cell| _ = cell.parameters.remove(replaced));
+            }
             self.header.insert(key, given);
             return;
         }
@@ -290,10 +300,12 @@ impl Draft {
             self.note("confirm has no effect, because no cell searches a capacity".to_owned());
         }
         let precision = self.header("precision", None, |value| precision(value, &points).map(Some))?;
-        let turns =
-            self.header("turns", precision.map(|_| TURN_DEFAULT), turn)?.map(|turn| turn.min(measure));
-        // A turn cannot show a queue that grows slowly.
-        let confirm = confirm.or(turns.map(|_| measure));
+        let implied_turns = precision.filter(|_| has_ratios(&points)).map(|_| TURN_DEFAULT);
+        let turns = self.header("turns", implied_turns, turn)?.map(|turn| turn.min(measure));
+        // A short turn cannot show a queue that grows slowly.
+        let is_searched_in_parts =
+            |point: &Point| point.objective.is_some() && point.turn_length.is_none_or(|turn| turn < measure);
+        let confirm = confirm.or(turns.filter(|_| points.iter().any(is_searched_in_parts)).map(|_| measure));
         Ok(Plan {
             turns,
             precision,
@@ -328,6 +340,18 @@ impl Draft {
             None => Ok(fallback),
             Some(given) => read(&given.values[0]).map_err(|reason| given.invalid(key, &reason)),
         }
+    }
+
+    /// The plan as TOML that earlier versions read too. All its cells have the rounds and the turns of the plan.
+    pub(crate) fn into_uniform_toml(mut self) -> String {
+        for cell in &mut self.cells {
+            for key in [ROUNDS_MAX_KEY, TURN_LENGTH_KEY] {
+                if cell.parameters.remove(key).is_some() {
+                    self.source = None;
+                }
+            }
+        }
+        self.source.clone().unwrap_or_else(|| self.to_toml())
     }
 
     /// The plan as TOML, after changes.
@@ -454,18 +478,26 @@ fn turn(value: &Scalar) -> Result<Option<Duration>, String> {
         .map_err(|reason| format!("{reason}; for undivided windows, write off"))
 }
 
+/// Whether a precision applies to the ratios of these points, and not to their capacities.
+pub(crate) fn has_ratios(points: &[Point]) -> bool {
+    points.iter().filter(|point| point.is_service() && point.objective.is_none()).count() >= 2
+}
+
 fn precision(value: &Scalar, points: &[Point]) -> Result<f64, String> {
     let text = value.to_string();
     match qlab_input::share(&text)? {
-        _ if points.iter().filter(|point| point.is_service() && point.objective.is_none()).count() < 2 => {
-            Err("it applies to ratios, which need two rows that search no capacity: add a system".to_owned())
+        _ if !has_ratios(points) && points.iter().all(|point| point.objective.is_none()) => {
+            Err("it applies to ratios, which need two rows, or to capacities: add a system".to_owned())
+        }
+        share if !has_ratios(points) && share < CAPACITY_PRECISION_MIN => {
+            Err("the rates of a search are up to 16 % apart, so the finest precision is 8%".to_owned())
         }
         share if share > 0.0 && share < 1.0 => Ok(share),
         _ => Err(format!("{text:?} is not between 0 and 100 %: write one like 5%")),
     }
 }
 
-fn duration(value: &Scalar, min: Duration) -> Result<Duration, String> {
+pub(super) fn duration(value: &Scalar, min: Duration) -> Result<Duration, String> {
     let text = value.to_string();
     match qlab_input::duration(&text)? {
         time if (min..=TIME_MAX).contains(&time) => Ok(time),

@@ -14,7 +14,7 @@ pub(crate) const REST: Duration = Duration::from_millis(3_500);
 pub(crate) const HEAVY_BYTES: f64 = 32e6;
 /// About how many measurements a search for a capacity takes in the first round, and in each later one.
 const SEARCH_FIRST: u32 = 14;
-const SEARCH_LATER: u32 = 6;
+const SEARCH_LATER: u32 = 3;
 /// About how many measurements confirm a capacity.
 const CONFIRMATIONS: f64 = 4.0;
 /// About how many closed loops are tried to saturate a system.

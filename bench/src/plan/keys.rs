@@ -4,6 +4,7 @@ use qlab_loadgen::mix::Mix;
 use qlab_report::{Durability, Verdict};
 use qlab_transport::internal::Congestion;
 
+use super::draft::{ROUNDS_MAX, TURN_MIN, duration};
 use super::groups::GROUPS_MAX;
 use super::point::NOT_IN_NAMES;
 use super::preset::{key_distribution, range, value_sizes};
@@ -14,6 +15,9 @@ use super::{Load, Machine, Point, Preset, Random, Scalar, Sites, System};
 pub(super) const REPLICAS_MAX: i64 = 63;
 /// The key that gives the number of replicas by the faults that they tolerate.
 pub(super) const TOLERATE: &str = "tolerate";
+/// The keys by which a cell departs from the rounds and the turns of its plan.
+pub(super) const ROUNDS_MAX_KEY: &str = "rounds_max";
+pub(super) const TURN_LENGTH_KEY: &str = "turn_length";
 /// Highest number of keys.
 const KEYS_MAX: i64 = 1 << 31;
 /// Highest number of operations in one request.
@@ -31,7 +35,7 @@ const GENERATORS_MAX: i64 = 64;
 
 impl Point {
     /// The keys of a cell besides its name and the tables of switches.
-    pub const KEYS: [&'static str; 33] = [
+    pub const KEYS: [&'static str; 35] = [
         "system",
         "program",
         "replicas",
@@ -65,6 +69,8 @@ impl Point {
         Sites::KEYS[1],
         Sites::KEYS[2],
         Sites::LEADER,
+        ROUNDS_MAX_KEY,
+        TURN_LENGTH_KEY,
     ];
 
     /// The form in which the names of cells and the results have a parameter's value, however it was typed.
@@ -79,7 +85,7 @@ impl Point {
             "value_bytes" if range(text).is_some() => value_sizes(value)?.to_string(),
             "workload" => Preset::read(text)?.name,
             "acquire" => text.to_lowercase(),
-            "expected" | "percent_of" | "program" | "slo" => text.clone(),
+            "expected" | "percent_of" | "program" | "slo" | TURN_LENGTH_KEY => text.clone(),
             key if Sites::KEYS.contains(&key) || key == Sites::LEADER => Sites::normal(key, text),
             key => return Scalar::typed(key, text),
         }))
@@ -122,6 +128,8 @@ impl Point {
                     self.faults = value.word()?;
                 }
             }
+            ROUNDS_MAX_KEY => self.rounds_max = Some(value.whole((1, ROUNDS_MAX))?),
+            TURN_LENGTH_KEY => self.turn_length = Some(duration(value, TURN_MIN)?),
             "expected" => self.expected = Some(expected(value)?),
             key if Machine::KEYS.contains(&key) => self.machine.set(key, value)?,
             key if Sites::KEYS.contains(&key) || key == Sites::LEADER => self.sites.set(key, value)?,

@@ -76,6 +76,10 @@ pub struct Point {
     pub pack: u32,
     /// Microseconds for which an open loop gathers arrivals.
     pub(crate) gather_us: u64,
+    /// The cell is measured only in so many first rounds. The flags `--repeats` and `--precision` lift this limit.
+    pub(crate) rounds_max: Option<u32>,
+    /// The length of the cell's turns, in a plan that has turns. The flag `--turns` replaces it.
+    pub(crate) turn_length: Option<Duration>,
     /// As it was given. The mix of a complete point has it.
     pub(crate) delete_fraction: f64,
     /// Microseconds for which idle replicas look for news before they sleep.
@@ -189,6 +193,8 @@ impl Point {
             client_timeout_ms: None,
             pack: 1,
             gather_us: 0,
+            rounds_max: None,
+            turn_length: None,
             delete_fraction: 0.0,
             spin_us: 0,
             datagram_bytes: None,

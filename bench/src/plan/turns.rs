@@ -19,7 +19,8 @@ const OUTSTANDING_GENTLE: u32 = 256;
 impl Plan {
     /// The length of a point's turns; `None` if it has an undivided window.
     pub(crate) fn turn_of(&self, point: &Point) -> Option<Duration> {
-        self.turns.filter(|_| point.why_undivided().is_none())
+        let usual = self.turns.filter(|_| point.why_undivided().is_none())?;
+        Some(point.turn_length.map_or(usual, |own| own.min(self.measure)))
     }
 
     /// About the memory that a point needs while it takes turns: for each replica, and for its history.

@@ -1,6 +1,6 @@
 //! How many rounds a run has, and the order of the measurements in each.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use qlab_report::place::Step;
@@ -12,7 +12,7 @@ use super::measurer::Measurer;
 use super::results::Results;
 use super::search::Search;
 use crate::common::interrupt::Interrupt;
-use crate::plan::{Load, Plan, Point, Slot};
+use crate::plan::{Load, Plan, Point, Slot, has_ratios};
 
 /// Decides what is measured next, from the plan and the rows so far.
 pub(super) struct Runner<'a, 'p> {
@@ -20,8 +20,8 @@ pub(super) struct Runner<'a, 'p> {
     pub(super) measurer: &'a mut dyn Measurer,
     pub(super) results: &'a mut Results<'p>,
     pub(super) interrupt: &'a Interrupt,
-    /// The search for a capacity in each round so far, by the point's place in the plan.
-    pub(super) searches: BTreeMap<usize, Vec<Search>>,
+    /// The last search for a capacity, by the point's place in the plan.
+    pub(super) searches: BTreeMap<usize, Search>,
     /// `None` unless the plan wants one, and a round has ended.
     pub(super) precision: Option<Precision>,
 }
@@ -75,7 +75,8 @@ impl<'a, 'p> Runner<'a, 'p> {
                 break;
             }
         }
-        self.conclude_searches()
+        self.conclude_searches();
+        Ok(())
     }
 
     /// Whether the run ends with a round that `took` so long. It says why, unless the plan has simply been carried out.
@@ -92,9 +93,11 @@ impl<'a, 'p> Runner<'a, 'p> {
         }
         self.results.note_rounds(round);
         let percent = |share: f64| format!("{:.1} %", 100.0 * share);
+        let (all, each) =
+            if has_ratios(&self.plan.points) { ("ratios", "ratio") } else { ("capacities", "capacity") };
         let within = |reached: Option<f64>| {
-            reached.map_or("the ratios have no intervals yet".to_owned(), |it| {
-                format!("every ratio is known within {}", percent(it))
+            reached.map_or(format!("the {all} have no intervals yet"), |it| {
+                format!("every {each} is known within {}", percent(it))
             })
         };
         match self.precision {
@@ -173,15 +176,13 @@ impl<'a, 'p> Runner<'a, 'p> {
     /// The row of each job that gets one. Open loops take their turns before closed ones, whose heavy writes would reach into their tails.
     pub(super) fn measure_all(&mut self, plan: &Plan, jobs: &[Job]) -> anyhow::Result<Vec<Option<Row>>> {
         let mut rows: Vec<_> = jobs.iter().map(|job| self.results.replay(job)).collect();
-        for is_closed in [false, true] {
+        let kind = |job: &Job| Some((job.point.load.is_closed(), plan.turn_of(&job.point)?));
+        for (is_closed, length) in BTreeSet::from_iter(jobs.iter().filter_map(kind)) {
             let takes_part = |(job, row): &(&Job, &mut Option<Row>)| {
-                row.is_none() && plan.turn_of(&job.point).is_some() && job.point.load.is_closed() == is_closed
+                row.is_none() && kind(job) == Some((is_closed, length))
             };
             let (jobs, rows): (Vec<_>, Vec<_>) = jobs.iter().zip(&mut rows).filter(takes_part).unzip();
-            if let Some(length) = plan.turns
-                && !jobs.is_empty()
-                && !self.interrupt.is_requested()
-            {
+            if !jobs.is_empty() && !self.interrupt.is_requested() {
                 let measured =
                     self.persist(|runner| runner.measurer.interleaved(plan, &jobs, length, runner.results))?;
                 for (row, measured) in rows.into_iter().zip(measured) {

@@ -2,8 +2,8 @@
 //! searches measure the same rates.
 //!
 //! At a higher rate more operations share each disk sync, so the latency may be lower again. If only the latency of a rate is too
-//! high, the search therefore tries the doubled rate before it bisects. Later rounds begin at the capacity that the last one found.
-//! A round that ends far below the others was probably disturbed, and is searched once more at the end of the run.
+//! high, the search therefore tries the doubled rate before it bisects. In the first round, a rate that fails is measured again, so that
+//! one stall does not end the search far too low. Later rounds begin at the capacity that the last one found, and measure each rate once.
 //!
 //! A gentle search is for a cluster that has other clients. It offers a higher rate only after one that passed, and never again a rate at
 //! which the cluster has lost its leader.
@@ -32,26 +32,9 @@ const LAST: usize = 100;
 const CLEAR_FAILURE: f64 = 0.9;
 
 /// Share of a known saturated throughput at which the first search begins.
-const SATURATED_SHARE_FIRST: f64 = 0.6;
+const SATURATED_SHARE_FIRST: f64 = 0.8;
 
-/// Steps below the median capacity from which a round is repeated: about 30 %.
-const FAR_BELOW: usize = 3;
-
-/// The rounds to repeat, by their places among the finished searches of a point, each with a search that begins at the median.
-pub fn repeats(rounds: &[Search]) -> Vec<(usize, Search)> {
-    let mut passed: Vec<Option<usize>> = rounds.iter().map(|search| search.passed).collect();
-    passed.sort_unstable();
-    let Some(&Some(median)) = passed.get(passed.len().saturating_sub(1) / 2) else { return Vec::new() };
-    let is_far_below = |place: &usize| rounds[*place].passed.is_none_or(|step| step + FAR_BELOW <= median);
-    let is_correct = |place: &usize| !rounds[*place].has_violation;
-    (0..rounds.len())
-        .filter(is_far_below)
-        .filter(is_correct)
-        .map(|place| (place, rounds[rounds.len() - 1].around(median)))
-        .collect()
-}
-
-/// A search for the highest rate that passes. A rate fails if two measurements fail, because disturbances only ever lower a result.
+/// A search for the highest rate that passes.
 #[derive(Clone, Debug)]
 pub struct Search {
     /// The step that is measured first.
@@ -66,8 +49,8 @@ pub struct Search {
     again: bool,
     /// The step beyond the failed one that is tried once.
     beyond: Option<usize>,
-    /// Whether a guarantee was violated at some rate. No disturbance explains that.
-    has_violation: bool,
+    /// Whether a rate that fails is measured again.
+    tries_twice: bool,
     /// The lowest step that must not be measured.
     end: usize,
     is_gentle: bool,
@@ -84,7 +67,7 @@ impl Default for Search {
             failed: None,
             again: false,
             beyond: None,
-            has_violation: false,
+            tries_twice: true,
             end: LAST + 1,
             is_gentle: false,
             has_lost_leader: false,
@@ -111,7 +94,7 @@ impl Search {
     #[must_use]
     pub fn next_round(&self) -> Self {
         match self.passed {
-            Some(step) => self.around(step),
+            Some(step) => Self { tries_twice: false, ..self.around(step) },
             None => self.beginning_at(if self.is_gentle { 0 } else { FIRST }, CLIMB),
         }
     }
@@ -124,7 +107,6 @@ impl Search {
     /// Takes the result of its confirmation.
     pub(super) fn adopt(&mut self, confirmation: &Self) {
         (self.passed, self.failed) = (confirmation.passed, confirmation.failed.or(self.failed));
-        self.has_violation |= confirmation.has_violation;
         if confirmation.has_lost_leader {
             (self.end, self.has_lost_leader) = (confirmation.end, true);
         }
@@ -136,8 +118,15 @@ impl Search {
 
     /// A new search with the same limits.
     fn beginning_at(&self, step: usize, stride: usize) -> Self {
-        let Self { end, is_gentle, .. } = *self;
-        Self { first: step.min(end.saturating_sub(1)), stride, end, is_gentle, ..Self::default() }
+        let Self { end, is_gentle, tries_twice, .. } = *self;
+        Self {
+            first: step.min(end.saturating_sub(1)),
+            stride,
+            end,
+            is_gentle,
+            tries_twice,
+            ..Self::default()
+        }
     }
 
     /// The next rate to measure, and whether it has failed once; `None` if the capacity is found.
@@ -169,7 +158,6 @@ impl Search {
         let Some(step) = self.step() else { return };
         let answered = cell.throughput_per_s.unwrap_or(0.0) / cell.offered_per_s.unwrap_or(1.0);
         let obstacle = Obstacle::of(cell, objective);
-        self.has_violation |= obstacle == Some(Obstacle::Verdict);
         if self.beyond.take().is_some() {
             if obstacle.is_none() {
                 (self.passed, self.failed) = (Some(step), None);
@@ -187,7 +175,7 @@ impl Search {
                 | Obstacle::Latency
                 | Obstacle::HostMachine
                 | Obstacle::Visibility,
-            ) if !self.again && answered >= CLEAR_FAILURE => {
+            ) if self.tries_twice && !self.again && answered >= CLEAR_FAILURE => {
                 self.again = true;
             }
             Some(obstacle) => {
@@ -266,7 +254,7 @@ mod tests {
     fn a_known_saturation_shortens_the_first_search_unless_that_is_gentle() {
         let begun = |max_per_s, is_gentle| Search::new(max_per_s, is_gentle).below_saturation(200e3);
         let first = [begun(None, false), begun(Some(5e3), false), begun(None, true)].map(|it| it.next());
-        assert_eq!(first, [112e3, 5e3, 1e3].map(|rate_per_s| Some((rate_per_s, false))));
+        assert_eq!(first, [160e3, 5e3, 1e3].map(|rate_per_s| Some((rate_per_s, false))));
         for capacity_per_s in [9e3, 125e3, 450e3] {
             let mut search = begun(None, false);
             finish(&mut search, capacity_per_s);
@@ -276,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_fails_only_if_it_fails_twice() {
+    fn in_the_first_round_a_rate_fails_only_if_it_fails_twice() {
         let mut search = Search::default();
         let objective = Objective::default();
         search.note(&measured(1_000.0, 950.0), objective);
@@ -302,15 +290,12 @@ mod tests {
     }
 
     #[test]
-    fn only_a_round_far_below_the_median_is_repeated_and_begins_there() {
-        let round = |capacity_per_s| {
-            let mut search = Search::default();
-            finish(&mut search, capacity_per_s);
-            search
-        };
-        let repeats = repeats(&[100e3, 63e3, 125e3, 80e3, 100e3].map(round));
-        let begins: Vec<_> = repeats.iter().map(|(place, search)| (*place, search.next())).collect();
-        assert_eq!(begins, [(1, Some((100e3, false)))]);
+    fn a_later_round_measures_each_rate_once() {
+        let mut search = Search::default();
+        finish(&mut search, 100e3);
+        let mut search = search.next_round();
+        search.note(&measured(100e3, 99e3), Objective::default());
+        assert_eq!(search.next(), Some((90e3, false)));
     }
 
     #[test]

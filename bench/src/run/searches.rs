@@ -7,14 +7,13 @@ use std::time::Duration;
 
 use anyhow::Context;
 use qlab_report::internal::Extras;
-use qlab_report::place::Step;
 use qlab_report::{Cell, Reason, Verdict};
 
 use super::job::Job;
 use super::rounds::Runner;
-use super::search::{self, Search};
+use super::search::Search;
 use crate::measure::saturation::Saturation;
-use crate::plan::{OVERLOAD, Plan, Point, Schedule, Slot};
+use crate::plan::{OVERLOAD, Plan, Point, Schedule};
 
 /// The longest window of a step of `saturate`.
 const SATURATION_STEP_MAX: Duration = Duration::from_secs(1);
@@ -23,7 +22,7 @@ impl Runner<'_, '_> {
     /// Finds the capacities of a round, and in the first one also how each system behaves when it is overloaded.
     pub(super) fn search_capacities(&mut self, jobs: Vec<Job>) -> anyhow::Result<()> {
         let begin = |job: Job| {
-            let last = self.searches.get(&job.slot.point).and_then(|rounds| rounds.last());
+            let last = self.searches.get(&job.slot.point);
             let search = last.map_or_else(|| self.first_search(&job.point), Search::next_round);
             (job, search)
         };
@@ -31,7 +30,7 @@ impl Runner<'_, '_> {
         self.search(&mut searches)?;
         for (job, search) in searches {
             self.overload(&job, &search)?;
-            self.searches.entry(job.slot.point).or_default().push(search);
+            self.searches.insert(job.slot.point, search);
             self.results.progress.inc(1);
         }
         Ok(())
@@ -51,17 +50,8 @@ impl Runner<'_, '_> {
         }
     }
 
-    /// Repeats the searches that ended far below the others, and checks the bounds of the capacities.
-    pub(super) fn conclude_searches(&mut self) -> anyhow::Result<()> {
-        for (place, rounds) in std::mem::take(&mut self.searches) {
-            for (round, search) in search::repeats(&rounds) {
-                let point = self.plan.points[place].clone().after(Step::Repeat);
-                self.search(&mut [(
-                    Job { slot: Slot { round: round as u32 + 1, point: place }, point },
-                    search,
-                )])?;
-            }
-        }
+    /// Checks the bounds of the capacities.
+    pub(super) fn conclude_searches(&mut self) {
         let found = qlab_report::capacity::capacities(self.results.cells());
         let mut misses = Vec::new();
         for Point { cell, system, slo, .. } in &self.plan.points {
@@ -69,7 +59,6 @@ impl Runner<'_, '_> {
             misses.extend(slo.misses_of_search(own).iter().map(|miss| format!("{cell} {system}: {miss}")));
         }
         self.results.carried.misses.extend(misses);
-        Ok(())
     }
 
     fn overload(&mut self, Job { slot, point }: &Job, search: &Search) -> anyhow::Result<()> {

@@ -3,10 +3,12 @@
 //! A rate passes if its history is correct, goodput follows the offered load, errors are rare, the load generator is not the
 //! bottleneck, and the latency and the time until writes are visible are within the objective and do not grow.
 
+mod estimate;
 mod steps;
 
 use std::collections::BTreeMap;
 
+use self::estimate::Boundary;
 pub use self::steps::verdicts_in_words;
 use crate::analysis::objective::Objective;
 use crate::format::{
@@ -87,6 +89,7 @@ pub(crate) struct Search<'a> {
     beyond: Vec<&'a Cell>,
     /// The highest rate that passed before the search was repeated; `None` if it was not.
     pub(crate) before_repeat_per_s: Option<f64>,
+    boundary: Option<Boundary>,
 }
 
 impl<'a> Search<'a> {
@@ -119,7 +122,16 @@ impl<'a> Search<'a> {
         let first_passes = passes().filter(|cell| !is_repeat(cell));
         let before_repeat_per_s =
             at_rates().any(is_repeat).then(|| first_passes.map(rate).fold(0.0, f64::max));
-        Self { pass, fail, obstacle: fail.and_then(obstacle), overload, beyond, before_repeat_per_s }
+        let boundary = Boundary::of(&Vec::from_iter(at_rates()), objective);
+        Self {
+            pass,
+            fail,
+            obstacle: fail.and_then(obstacle),
+            overload,
+            beyond,
+            before_repeat_per_s,
+            boundary,
+        }
     }
 
     /// Whether a guarantee was violated at any rate.

@@ -77,10 +77,10 @@ fn of_capacities(cells: &[Cell]) -> Option<String> {
     all.retain(|it| it.objective == objective);
     keep_comparable(&mut all, |it| it.passed());
     keep_one_setting(&mut all, |it| (it.system, it.place.clone()));
-    all.sort_by(|a, b| b.passed_per_s().unwrap_or(0.0).total_cmp(&a.passed_per_s().unwrap_or(0.0)));
+    all.sort_by(|a, b| b.estimated_per_s().total_cmp(&a.estimated_per_s()));
     let (highest, lowest) = (all.first()?, all.last()?);
     let names = names([highest, lowest].map(|it| (it.system, &it.cell[..])));
-    let rate = |it: &Capacity<'_>| match it.entry() {
+    let rate = |it: &Capacity<'_>| match it.estimated_entry() {
         Entry { value, detail, .. } if detail.is_empty() => value,
         Entry { value, detail, .. } => format!("{value} ({detail})"),
     };

@@ -13,6 +13,7 @@ use crate::format::{
     numbers::{ABSENT, count, nanoseconds, or_absent},
     origin::Origin,
 };
+use crate::statistics::Estimate;
 use crate::tables::{
     builder::{Table, bare},
     layout::{Entry, Layout, number, word},
@@ -27,6 +28,7 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
 /// The capacities for programs, with their rounds joined as in the table.
 pub fn listed(cells: &[Cell]) -> Vec<Value> {
     let object = |it: &Capacity<'_>| {
+        let estimate = it.estimate();
         json!({
             "cell": it.cell,
             "system": it.system,
@@ -34,6 +36,9 @@ pub fn listed(cells: &[Cell]) -> Vec<Value> {
             "capacity_per_s": it.passed_per_s(),
             "failed_per_s": it.median().failed_per_s(),
             "interpolated_capacity_per_s": it.interpolated_per_s(),
+            "estimated_capacity_per_s": estimate.as_ref().map(|it| it.value.exp()),
+            "low_per_s": estimate.as_ref().map(|it| it.interval.start().exp()),
+            "high_per_s": estimate.as_ref().map(|it| it.interval.end().exp()),
         })
     };
     capacities(cells).iter().map(object).collect()
@@ -41,9 +46,15 @@ pub fn listed(cells: &[Cell]) -> Vec<Value> {
 
 /// The book has only rates that were measured, and no estimates.
 pub(crate) fn table(cells: &[Cell], with_estimates: bool) -> Option<Layout> {
-    let capacities = capacities(cells);
+    let mut capacities = capacities(cells);
+    if with_estimates {
+        capacities
+            .sort_by(|a, b| a.cell.cmp(&b.cell).then(b.estimated_per_s().total_cmp(&a.estimated_per_s())));
+    }
     let first = capacities.first()?;
-    let has_estimates = with_estimates && capacities.iter().any(|it| it.interpolated_per_s().is_some());
+    let has_intervals = with_estimates && capacities.iter().any(|it| it.estimate().is_some());
+    let has_estimates =
+        with_estimates && !has_intervals && capacities.iter().any(|it| it.interpolated_per_s().is_some());
     let estimates = if has_estimates {
         " interpolated: an estimate between the rates that passed and failed."
     } else {
@@ -53,7 +64,7 @@ pub(crate) fn table(cells: &[Cell], with_estimates: bool) -> Option<Layout> {
         .column(CELL, |it| word(&it.cell))
         .only_if(capacities.iter().any(|it| it.cell != first.cell))
         .column(SYSTEM, |it| word(it.system))
-        .column(CAPACITY, Capacity::entry)
+        .column(CAPACITY, |it| if has_intervals { it.estimated_entry() } else { it.entry() })
         .figures(Quantity::columns(Section::Capacities, cells), Capacity::figure)
         .column(OBSTACLE, |it| word(it.beyond().unwrap_or_default()))
         .column(OVERLOAD, |it| it.figure(&Quantity::of_metric(OVERLOAD)))
@@ -70,7 +81,7 @@ pub(crate) fn table(cells: &[Cell], with_estimates: bool) -> Option<Layout> {
         "{}. at it: at the highest rate that passed. beyond it: at the end of the same search. overload, drained after: from the first round, in which clients offer \
              1.5 times its capacity for two seconds; the throughput meanwhile relative to that capacity, and the time until the backlog \
              was answered or given up.{estimates} Load: {}{}",
-        definition(&capacities),
+        if has_intervals { estimated_definition(&capacities) } else { definition(&capacities) },
         shared_parameters(cells),
         if is_host_late { &late } else { "" }
     );
@@ -115,6 +126,19 @@ pub(crate) fn definition(capacities: &[Capacity<'_>]) -> String {
     }
 }
 
+/// The same for [`Capacity::estimated_entry`].
+fn estimated_definition(capacities: &[Capacity<'_>]) -> String {
+    let rounds = capacities.iter().map(Capacity::rounds).max().unwrap_or_default();
+    let others = match capacities.iter().all(|it| it.estimate().is_some()) {
+        true => "",
+        false => "; where a search has found no limit of the system, the median and the range of the rounds",
+    };
+    format!(
+        "capacity: the rate up to which most windows had {}, in {rounds} rounds, with its 95 % confidence interval{others}",
+        demands(capacities)
+    )
+}
+
 /// What a rate had to meet in these searches: `p99 ≤ 50 ms (confirmed for 30 s)`.
 pub(crate) fn demands(capacities: &[Capacity<'_>]) -> String {
     let mut objective = match capacities {
@@ -146,6 +170,18 @@ impl Capacity<'_> {
         };
         let bound = if self.median().failed_per_s().is_some() { "" } else { "≥ " };
         Entry { detail: self.interval(), ..number(format!("{bound}{}", count(median))) }
+    }
+
+    /// The estimate with its confidence interval, or else the [`entry`](Self::entry).
+    pub(crate) fn estimated_entry(&self) -> Entry {
+        let Some(Estimate { value, interval }) = self.estimate() else { return self.entry() };
+        let [value, low, high] = [value, *interval.start(), *interval.end()].map(|it| count(it.exp()));
+        Entry { detail: format!("{low}–{high}"), ..number(value) }
+    }
+
+    /// The rate that [`estimated_entry`](Self::estimated_entry) shows; 0 if none passed.
+    pub(crate) fn estimated_per_s(&self) -> f64 {
+        self.estimate().map(|it| it.value.exp()).or(self.passed_per_s()).unwrap_or(0.0)
     }
 
     /// Whether the system is an eventually consistent store whose visibility was measured.

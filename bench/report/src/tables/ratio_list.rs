@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use crate::Cell;
+use crate::analysis::capacity::{Capacity, capacities};
 use crate::analysis::ratios::{Basis, Compared, Metric};
 use crate::tables::{ratio_table, side_by_side};
 
@@ -63,14 +64,24 @@ fn all(cells: &[Cell]) -> Vec<Compared> {
 }
 
 /// How far the widest interval reaches from its ratio, as a share: of the throughputs of closed loops, and the p50 of open ones. `None` if
-/// there is no such ratio, or if one has a single round or no interval.
+/// one has a single round or no interval. Without such a ratio, it is that of the capacities.
 pub fn reach(cells: &[Cell]) -> Option<f64> {
-    let awaited = all(cells).into_iter().filter(|it| matches!(it.metric, Metric::Throughput | Metric::P50));
+    let mut awaited = all(cells);
+    awaited.retain(|it| matches!(it.metric, Metric::Throughput | Metric::P50));
+    if awaited.is_empty() {
+        let reach = |it: &Capacity<'_>| it.estimate().map(|it| (it.interval.end() - it.value).exp_m1());
+        return capacities(cells)
+            .iter()
+            .map(reach)
+            .collect::<Option<Vec<f64>>>()?
+            .into_iter()
+            .reduce(f64::max);
+    }
     let reach = |it: Compared| {
         let (value, (low, high)) = (it.value()?, it.interval().filter(|_| it.ratio.pairs > 1)?);
         Some((high / value - 1.0).max(1.0 - low / value))
     };
-    awaited.map(reach).collect::<Option<Vec<f64>>>()?.into_iter().reduce(f64::max)
+    awaited.into_iter().map(reach).collect::<Option<Vec<f64>>>()?.into_iter().reduce(f64::max)
 }
 
 /// Whether a run may end after these rounds: its [`reach`] is within `precision`, and already was two rounds ago. It needs five rounds.

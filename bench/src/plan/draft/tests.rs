@@ -51,7 +51,7 @@ fn errors_for_unknown_keys_name_the_line_and_the_valid_keys() {
         error("replcas = 3"),
         "plans/x.toml:5: unknown key \"replcas\"; valid keys: name, system, program, replicas, tolerate, groups, durability, workload, value_bytes, \
          read_fraction, delete_fraction, keys, key_distribution, load, percent_of, connections, client_timeout_ms, pack, gather_us, spin_us, datagram_bytes, congestion, generators, faults, expected, slo, machine, lease_ms, \
-         holder_dies_every, acquire, sites, client_site, distances, leader_site, "
+         holder_dies_every, acquire, sites, client_site, distances, leader_site, rounds_max, turn_length, "
             .to_owned()
             + &System::names().join(", ")
     );
@@ -195,4 +195,22 @@ proptest! {
         let again = Draft::parse("again", &plan.source).and_then(Draft::finish).unwrap();
         prop_assert_eq!(again.points, plan.points);
     }
+}
+
+#[test]
+fn flags_replace_the_rounds_and_turns_of_cells_and_earlier_versions_get_none() {
+    let own = |key, value: &str| {
+        let mut draft = Plan::draft("headline").unwrap();
+        draft.set(key, vec![Scalar::Text(value.to_owned())]);
+        let points = draft.finish().unwrap().points;
+        [points.iter().any(|it| it.rounds_max.is_some()), points.iter().any(|it| it.turn_length.is_some())]
+    };
+    assert_eq!(
+        [own("seed", "1"), own("rounds", "9"), own("turns", "200ms")],
+        [[true; 2], [false, true], [true, false]]
+    );
+    let uniform = Plan::draft("headline").unwrap().into_uniform_toml();
+    assert!(
+        uniform.contains("saturate") && !uniform.contains("rounds_max") && !uniform.contains("turn_length")
+    );
 }

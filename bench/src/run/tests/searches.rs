@@ -6,6 +6,8 @@ use qlab_report::place::Step;
 use qlab_report::{Cell, Verdict};
 
 use super::script::{Event, Ran, Script, plan};
+use crate::plan::Plan;
+use crate::run::job::Job;
 
 const CAPACITY: &str = "[[cell]]\nname = 'a'\nsystem = 'raft'\nload = 'capacity:p99=50ms'\n";
 const SATURATE: &str = "[[cell]]\nname = 'b'\nsystem = 'raft'\nload = 'saturate'\n";
@@ -55,14 +57,25 @@ fn a_rate_that_fails_in_the_long_window_is_not_the_capacity() {
 }
 
 #[test]
-fn a_round_far_below_the_others_is_searched_again_at_the_end() {
-    let script = Script::new(|_, job| {
-        let is_disturbed = job.slot.round == 2 && !job.point.place.steps.contains(&Step::Repeat);
-        if is_disturbed { 3_000.0 } else { 10_000.0 }
-    });
-    let ran = script.run(&plan(&format!("rounds = 3\n{CAPACITY}")));
-    assert_eq!(rates(&ran, |cell| has_step(cell, Step::Repeat)), [10_000.0, 11_200.0]);
-    assert_eq!(ran.cells().last().unwrap().round, 2);
+fn a_capacity_gets_rounds_until_its_interval_is_narrow() {
+    let rounds = |per_s: fn(&Plan, &Job) -> f64| {
+        let ran = Script::new(per_s).run(&plan(&format!("precision = '10%'\nmax_time = '1h'\n{CAPACITY}")));
+        ran.assert_remark("every capacity is known within");
+        assert!(ran.script.interleaved.is_empty(), "one row has nothing to take turns with");
+        ran.rounds()
+    };
+    assert_eq!(rounds(|_, _| 10_000.0), 5);
+    assert!(rounds(|_, job| [8_000.0, 11_500.0][job.slot.round as usize % 2]) > 10);
+}
+
+#[test]
+fn a_cell_may_have_fewer_rounds_and_its_own_turns_and_a_whole_window_needs_no_confirmation() {
+    let cells =
+        format!("{CAPACITY}turn_length = '1s'\nrounds_max = 2\n{}", SATURATE.replace("saturate", "closed:8"));
+    let ran = Script::steady().run(&plan(&format!("rounds = 3\nmeasure = '1s'\nturns = '100ms'\n{cells}")));
+    let last_round = |name| ran.cells().iter().filter(|it| it.place.cell == name).map(|it| it.round).max();
+    assert_eq!([last_round("a"), last_round("b")], [Some(2), Some(3)]);
+    assert!(ran.cells().iter().all(|cell| !cell.cell.contains("confirm")));
 }
 
 #[test]
@@ -77,7 +90,7 @@ fn no_rate_exceeds_the_limit_of_the_plan() {
 #[test]
 fn a_saturated_throughput_spares_the_search_its_climb() {
     let ran = Script::steady().run(&plan(&format!("rounds = 1\n{CAPACITY}{SATURATE}")));
-    assert_eq!(rates(&ran, |_| true)[0], 5_600.0);
+    assert_eq!(rates(&ran, |_| true)[0], 8_000.0);
     assert_eq!(found(&ran), [("raft", Some(10_000.0))]);
 }
 

@@ -31,7 +31,7 @@ impl Validity {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum Reason {
-    /// The load generator was the bottleneck: its thread used more than 90 % of a processor.
+    /// The load generator was the bottleneck: its thread used more than 90 % of a core, and in an open loop it also lagged.
     GeneratorBound,
     /// Requests of an open loop were sent later than they were due: the p99 of the lag is above half of that of the response time.
     LateSend,
