@@ -60,6 +60,8 @@ use crate::common::{console, flags};
 use crate::plan::{Load, System};
 
 const ROUNDS_MIN: u64 = 6;
+/// The same if the user chooses the rounds or the time of turns.
+const TURN_ROUNDS_MIN: u64 = 3;
 const VERSIONS: &[Arm] = &[Arm::Old, Arm::OldAgain, Arm::New];
 /// An operation ends before the next one begins, so they share no messages and syncs.
 const IDLE: Stage<'_> = Stage {
@@ -119,8 +121,8 @@ pub struct AbArgs {
     #[arg(long, value_name = "N", conflicts_with = "turns", value_parser = flags::count_in(1..=CLIENTS_MAX))]
     pub(crate) clients: Option<u64>,
     /// Number of rounds, 6 to 20. Each takes about 12 seconds. Further ones replace rounds that cannot be compared [default: 8]. With --turns,
-    /// by default as many as fit into two minutes, and at least 6.
-    #[arg(long, value_name = "N", value_parser = flags::count_in(ROUNDS_MIN..=DIFFERENCES_MAX as u64))]
+    /// 3 to 20; by default as many as fit into two minutes, and at least 6.
+    #[arg(long, value_name = "N", value_parser = flags::count_in(TURN_ROUNDS_MIN..=DIFFERENCES_MAX as u64))]
     pub rounds: Option<u64>,
     /// Duration of each measurement with --load [default: 1s]. With --turns, by default 8 turns.
     #[arg(long, value_name = "TIME", value_parser = plain_time)]
@@ -128,6 +130,12 @@ pub struct AbArgs {
     /// Give the versions the load in turns of this length, 200ms if none is given, and judge throughput, median latency and CPU time.
     #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "200ms", value_parser = turn)]
     pub(crate) turns: Option<Duration>,
+    /// Time to spend, with --turns. Every row gets 3 rounds, and further ones go to the rows with the widest intervals.
+    #[arg(long, value_name = "TIME", requires = "turns", conflicts_with = "rounds", value_parser = qlab_input::duration)]
+    pub(crate) max_time: Option<Duration>,
+    /// The loss that must be ruled out in each row for SAME, with --turns [default: 5% times the square root of the number of rows].
+    #[arg(long, value_name = "SHARE", requires = "turns", value_parser = resolution)]
+    pub(crate) resolution: Option<f64>,
     /// Print one JSON object with the rows of all rounds instead of the table.
     #[arg(long)]
     pub json: bool,
@@ -137,6 +145,13 @@ pub struct AbArgs {
     /// Further flags of qlab run, for both versions.
     #[arg(last = true, value_name = "FLAGS")]
     pub flags: Vec<String>,
+}
+
+fn resolution(text: &str) -> Result<f64, String> {
+    match qlab_input::share(text)? {
+        share if share > 0.0 => Ok(share),
+        _ => Err("write a share above 0, such as 5%".to_owned()),
+    }
 }
 
 impl AbArgs {
@@ -207,6 +222,10 @@ struct Stage<'a> {
 
 /// Measures both versions, and prints the answer. Fails if they cannot be measured.
 pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
+    anyhow::ensure!(
+        args.turns.is_some() || args.rounds() >= ROUNDS_MIN,
+        "--rounds: without --turns, choose {ROUNDS_MIN} to {DIFFERENCES_MAX}"
+    );
     let (old, new) = if args.system() == System::PROGRAM.name() {
         let new =
             args.new.clone().context("name two programs: qlab ab ./old.py ./new.py --system maelstrom")?;

@@ -1,14 +1,14 @@
 //! The rule by which both modes of `qlab ab` decide.
 //!
 //! A change counts if its interval excludes 0, and it exceeds both the noise and a least size. A loss that counts makes the version SLOWER.
-//! It passes only if a loss of 5 % is ruled out for every *primary* figure. The other figures are *guards*: they are too noisy for that,
+//! It passes only if a loss of a margin, for one row 5 %, is ruled out for every *primary* figure. The other figures are *guards*: they are too noisy for that,
 //! so they show only large losses. An answer that passes states the largest loss of each figure that is not ruled out.
 
 use qlab_report::Cell;
 use qlab_report::ratios::Metric;
 use qlab_report::statistics::{Estimate, percent};
 
-/// The loss, as a logarithm, that must be ruled out for a primary figure.
+/// The loss, as a logarithm, that must be ruled out for a primary figure of a single row, and for its mean over all rows.
 pub(super) const MARGIN: f64 = 0.05;
 /// A smaller change never counts: the noise between equal programs has about this size.
 const CHANGE_MIN: f64 = 0.02;
@@ -22,7 +22,7 @@ pub enum Answer {
     Faster,
     /// The new version needs more, or only the old one keeps up with the load.
     Slower,
-    /// A loss of 5 % is ruled out.
+    /// A loss of 5 % is ruled out. Of many rows, each may have a wider margin.
     Same,
     /// The rounds are too few, too noisy, or no valid measurements.
     CannotTell,
@@ -75,13 +75,23 @@ pub(super) struct Change {
     pub(super) alone: Estimate,
     /// The largest change of the old version against itself; 0 if that was not measured.
     pub(super) noise: f64,
+    /// The loss that must be ruled out.
+    pub(super) margin: f64,
 }
 
 impl Change {
     /// Of a comparison with only one row.
     pub(super) fn of(metric: Metric, role: Role, estimate: Estimate) -> Self {
         let (name, is_more_better) = (metric.name(), metric == Metric::Throughput);
-        Self { name, is_more_better, role, among_all: estimate.clone(), alone: estimate, noise: 0.0 }
+        Self {
+            name,
+            is_more_better,
+            role,
+            among_all: estimate.clone(),
+            alone: estimate,
+            noise: 0.0,
+            margin: MARGIN,
+        }
     }
 
     /// The size that a change must exceed to count.
@@ -106,7 +116,7 @@ impl Change {
         let loss = self.loss(self.among_all.value);
         if self.among_all.is_significant() && loss.abs() > self.threshold() {
             if loss > 0.0 { Answer::Slower } else { Answer::Faster }
-        } else if self.loss(self.worst()) < MARGIN {
+        } else if self.loss(self.worst()) < self.margin {
             Answer::Same
         } else {
             Answer::CannotTell

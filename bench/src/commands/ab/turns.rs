@@ -1,11 +1,12 @@
 //! `qlab ab --turns`: deals out the turns of two versions.
 //!
 //! Each round gives each row two fresh runs with one cluster each, so the luck of a process averages out too. The clusters start side by side,
-//! warm up one after the other, take their turns, and end one after the other. The version that begins alternates.
+//! warm up one after the other, and take their turns. The version that begins alternates.
 //!
 //! Both versions get the same load: the old one alone searches for `saturate`, and its throughput is the base of loads in percent.
 
 mod judgement;
+mod means;
 mod process;
 
 use std::path::{Path, PathBuf};
@@ -15,12 +16,12 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use qlab_report::internal::{Noise, Turn};
-use qlab_report::{Cell, Output, Verdict};
+use qlab_report::{Cell, Output};
 
 use self::judgement::{Judgement, Pair, Row};
 use self::process::Process;
 use super::programs::Version;
-use super::{AbArgs, ROUNDS_MIN, rule};
+use super::{AbArgs, ROUNDS_MIN, TURN_ROUNDS_MIN, rule};
 use crate::cli::RunArgs;
 use crate::common::clock::Stopwatch;
 use crate::common::console;
@@ -70,8 +71,9 @@ fn place_of_plan(flags: &[String]) -> Option<usize> {
 /// Replaces the name of a plan inside this program by a file in `dir`. A version may lack that plan, or have other cells under its name.
 fn with_plan_as_file(mut flags: Vec<String>, dir: &Path) -> anyhow::Result<Vec<String>> {
     if let Some(place) = place_of_plan(&flags)
-        && let Some((name, text)) = Plan::embedded(&flags[place])
+        && let Some((name, _)) = Plan::embedded(&flags[place])
     {
+        let text = Plan::draft(name)?.into_uniform_toml();
         let path = dir.join(format!("{name}.toml"));
         std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
         flags[place] = path.display().to_string();
@@ -105,8 +107,13 @@ pub(super) fn run(
         results: results.path(),
         interrupt,
     };
-    let rows = comparison.rows(args.rounds)?;
-    let judgement = Judgement::of(&rows);
+    let since = Stopwatch::start();
+    let mut dealer = Dealer::new(0);
+    let mut rows = comparison.rows(args.max_time.map(|_| TURN_ROUNDS_MIN).or(args.rounds), &mut dealer)?;
+    if let Some(max_time) = args.max_time {
+        comparison.narrow(&mut rows, max_time.saturating_sub(since.elapsed()), &mut dealer)?;
+    }
+    let judgement = Judgement::of(&rows, args.resolution);
     console::print(&if args.json { judgement.json(what, &rows) } else { judgement.report() })?;
     if judgement.answer == rule::Answer::Violated {
         console::note(format!("the run with the violation is in {}", results.keep().display()));
@@ -124,10 +131,9 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    fn rows(&self, rounds: Option<u64>) -> anyhow::Result<Vec<Row>> {
+    fn rows(&self, rounds: Option<u64>, dealer: &mut Dealer) -> anyhow::Result<Vec<Row>> {
         let since = Stopwatch::start();
-        let mut rows = Row::all([self.open(0, 0)?.rows, self.open(1, 0)?.rows]);
-        let mut dealer = Dealer::new(0);
+        let mut rows = Row::all(self.open_both([0, 1], 0)?.map(|run| run.rows));
         for round in 1.. {
             let began = since.elapsed();
             for place in 0..rows.len() {
@@ -138,9 +144,9 @@ impl Comparison<'_> {
                 }
                 if row.offered.obstacle.is_none() {
                     console::note(format!("round {round}: {}", row.name()));
-                    self.measure(row, round, base_per_s, &mut dealer).with_context(|| row.name())?;
+                    self.measure(row, round, base_per_s, dealer).with_context(|| row.name())?;
                 }
-                if row.cells().any(|(_, cell)| cell.verdict == Verdict::Violated) {
+                if row.is_violated() {
                     return Ok(rows);
                 }
             }
@@ -154,6 +160,21 @@ impl Comparison<'_> {
         Ok(rows)
     }
 
+    /// Gives the row with the widest interval another round, for as long as that fits into `time`. The size of a change has no say.
+    fn narrow(&self, rows: &mut [Row], time: Duration, dealer: &mut Dealer) -> anyhow::Result<()> {
+        let (since, mut longest) = (Stopwatch::start(), Duration::ZERO);
+        while since.elapsed() + longest < time
+            && let Some(place) = judgement::least_known(rows)
+        {
+            let (began, base_per_s) = (since.elapsed(), rows[place].base_per_s(rows));
+            let (name, round) = (rows[place].name(), rows[place].rounds.len() as u64 + 1);
+            console::note(format!("round {round}: {name}"));
+            self.measure(&mut rows[place], round, base_per_s, dealer).context(name)?;
+            longest = longest.max(since.elapsed() - began);
+        }
+        Ok(())
+    }
+
     /// Adds a round to a row, or an obstacle.
     fn measure(
         &self,
@@ -163,7 +184,7 @@ impl Comparison<'_> {
         dealer: &mut Dealer,
     ) -> anyhow::Result<()> {
         if row.offered.saturates && row.outstanding.is_none() {
-            let mut run = self.open(0, 0)?;
+            let mut run = Run::of(self.start(0, 0)?)?;
             run.start(row, None)?;
             run.answer()?;
             run.ask(Request::WarmUp)?;
@@ -176,7 +197,7 @@ impl Comparison<'_> {
             row.outstanding = Some(run.outstanding.context("the search of the old version has ended early")?);
         }
         let order = if round.is_multiple_of(2) { [1, 0] } else { [0, 1] };
-        let mut runs = [self.open(order[0], round)?, self.open(order[1], round)?];
+        let mut runs = self.open_both(order, round)?;
         runs.iter().try_for_each(|run| run.start(row, base_per_s))?;
         runs.iter_mut().try_for_each(|run| run.answer().map(drop))?;
         let mut lengths = Vec::new();
@@ -195,9 +216,15 @@ impl Comparison<'_> {
         if lengths.len() < 2 || !dealer.deal(&mut table, &lengths, window)? {
             row.offered.obstacle = Some("a load has ended early, so choose a shorter --measure".into());
         }
-        // One after the other, because a run may end with a continuous window.
+        // The runs of other systems end with a continuous window, and so one after the other.
+        let is_built_in = qlab_node::systems::NAMES.contains(&&row.offered.system[..]);
+        if is_built_in {
+            table.runs.iter().for_each(|run| run.process.send(Request::End));
+        }
         let [old, new] = order.map(|place| {
-            table.runs[place].process.send(Request::End);
+            if !is_built_in {
+                table.runs[place].process.send(Request::End);
+            }
             table.runs[place].result()
         });
         let cycles = table.cycles.iter().map(|turns| order.map(|place| turns[place])).collect();
@@ -205,21 +232,16 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    fn open(&self, version: usize, seed: u64) -> anyhow::Result<Run<'_>> {
+    fn open_both(&self, versions: [usize; 2], seed: u64) -> anyhow::Result<[Run<'_>; 2]> {
+        let [first, second] = [self.start(versions[0], seed)?, self.start(versions[1], seed)?];
+        Ok([Run::of(first)?, Run::of(second)?])
+    }
+
+    fn start(&self, version: usize, seed: u64) -> anyhow::Result<Process<'_>> {
         let mut command = Command::new(&self.programs[version]);
         command.args(["run", "--follow", follower::VERSION, "--seed", &seed.to_string(), "--json", "--out"]);
         command.arg(self.results.join(NAMES[version])).args(&self.flags[version]);
-        let process = Process::start(NAMES[version], command, self.interrupt)?;
-        let Answer::Offer { rows, measure_ms } = process.read()? else {
-            bail!("the {} version offers no rows", NAMES[version])
-        };
-        Ok(Run {
-            process,
-            rows,
-            window: Duration::from_millis(measure_ms),
-            has_ended: false,
-            outstanding: None,
-        })
+        Process::start(NAMES[version], command, self.interrupt)
     }
 }
 
@@ -233,7 +255,20 @@ struct Run<'a> {
     outstanding: Option<u32>,
 }
 
-impl Run<'_> {
+impl<'a> Run<'a> {
+    fn of(process: Process<'a>) -> anyhow::Result<Self> {
+        let Answer::Offer { rows, measure_ms } = process.read()? else {
+            bail!("the {} version offers no rows", process.version)
+        };
+        Ok(Self {
+            process,
+            rows,
+            window: Duration::from_millis(measure_ms),
+            has_ended: false,
+            outstanding: None,
+        })
+    }
+
     fn start(&self, row: &Row, base_per_s: Option<f64>) -> anyhow::Result<()> {
         let place = self.rows.iter().position(|it| row.is(it)).context("the plan has changed meanwhile")?;
         self.process.send(Request::Start { row: place, outstanding: row.outstanding, base_per_s });

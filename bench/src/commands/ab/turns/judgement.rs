@@ -1,24 +1,26 @@
 //! The figures of both versions in turns, and what the [rule](crate::ab::rule) makes of them.
 //!
 //! The intervals of all primary figures hold together with a confidence of 95 % (Bonferroni), and so do those of all tails. The version
-//! passes only if every row was judged. No round is dropped for its figures.
+//! passes only if every row was judged, and its [means](super::means) pass too. No round is dropped for its figures.
+
+use std::collections::BTreeSet;
 
 use qlab_report::internal::{Table, Turn, TurnFigure, ratio_of_rounds, ratio_of_turns};
 use qlab_report::layout::{number, word};
 use qlab_report::ratios::Metric;
-use qlab_report::statistics::{Estimate, percent};
+use qlab_report::statistics::{DIFFERENCES_MAX, Estimate, percent};
 use qlab_report::{Cell, Reason, Verdict};
 use serde::Serialize;
 use serde_json::json;
 
-use super::NAMES;
+use super::{NAMES, means};
 use crate::ab::round::{FAILED_SHARE_SLACK, keeps_up};
 use crate::ab::rule::{self, Answer, Change, Role, TAIL};
 use crate::common::console;
 use crate::run::follower::Offered;
 
 /// The chance that any interval misses the truth.
-const ERROR_MAX: f64 = 0.05;
+pub(super) const ERROR_MAX: f64 = 0.05;
 /// Only closed loops have the first.
 const FIGURES: [(Metric, TurnFigure); 3] = [
     (Metric::Throughput, TurnFigure::Throughput),
@@ -88,6 +90,15 @@ impl Row {
         all.filter_map(|(version, cell)| Some((version, cell.as_ref()?)))
     }
 
+    pub(super) fn is_violated(&self) -> bool {
+        self.cells().any(|(_, cell)| cell.verdict == Verdict::Violated)
+    }
+
+    fn primary_figures(&self) -> &'static [(Metric, TurnFigure)] {
+        let is_open = self.cells().any(|(_, cell)| cell.offered_per_s.is_some());
+        &FIGURES[usize::from(is_open)..]
+    }
+
     /// Its answer and the reason, if its figures cannot be compared.
     fn flaw(&self) -> Option<(Answer, String)> {
         let count = |applies: &dyn Fn(&Cell, &Cell) -> bool| {
@@ -151,6 +162,12 @@ impl Row {
             .filter(|_| rounds.len() > 1 && rounds.iter().all(has_answers))
     }
 
+    /// The change of a primary figure, as one of so many.
+    fn primary(&self, metric: Metric, figure: TurnFigure, figures: usize) -> Option<Change> {
+        let among = |figures: usize| self.change(figure, 1.0 - ERROR_MAX / figures as f64);
+        Some(Change { among_all: among(figures)?, ..Change::of(metric, Role::Primary, among(1)?) })
+    }
+
     /// The change of its tail latency, as one of so many rows; `None` if a round lacks it.
     fn tail(&self, rows: usize) -> Option<Change> {
         let (name, read) = rule::tail(self.cells().map(|(_, cell)| cell));
@@ -161,27 +178,92 @@ impl Row {
     }
 }
 
+/// The place of the row with the widest interval; `None` if a guarantee was violated, or if no row can have another round.
+pub(super) fn least_known(rows: &[Row]) -> Option<usize> {
+    if rows.iter().any(Row::is_violated) {
+        return None;
+    }
+    let (mut widest, mut width_max) = (None, 0.0);
+    for (place, row) in rows.iter().enumerate() {
+        if row.flaw().is_some() || row.rounds.len() >= DIFFERENCES_MAX {
+            continue;
+        }
+        for (_, figure) in row.primary_figures() {
+            let width = row.change(*figure, 1.0 - ERROR_MAX).map_or(0.0, |it| it.interval.end() - it.value);
+            if width > width_max {
+                (widest, width_max) = (Some(place), width);
+            }
+        }
+    }
+    widest
+}
+
+/// A figure of one row, or its mean over several.
 struct Figure<'a> {
-    row: &'a Row,
+    /// `None` for a mean over all systems.
+    system: Option<&'a str>,
+    /// `None` for a mean.
+    row: Option<&'a Row>,
     change: Change,
 }
 
-impl Figure<'_> {
+impl<'a> Figure<'a> {
+    fn of(row: &'a Row, change: Change) -> Self {
+        Self { system: Some(&row.offered.system), row: Some(row), change }
+    }
+
+    fn subject(&self) -> String {
+        match (self.row, self.system) {
+            (Some(row), _) => row.name(),
+            (None, Some(system)) => format!("all rows of {system}"),
+            (None, None) => "all rows".to_owned(),
+        }
+    }
+
     const fn estimate(&self) -> &Estimate {
         &self.change.among_all
     }
 
     fn in_words(&self) -> String {
-        let is_open = self.change.answer() == Answer::CannotTell;
+        let advice = match self.change.answer() {
+            Answer::CannotTell => format!(
+                " A loss of {:.0} % is not ruled out: raise --rounds or --measure.",
+                100.0 * self.change.margin.exp_m1()
+            ),
+            _ => String::new(),
+        };
         format!(
-            "{} of {} changed by {} ({}).{}",
+            "{} of {} changed by {} ({}).{advice}",
             self.change.name,
-            self.row.name(),
+            self.subject(),
             percent(self.estimate().value),
             self.estimate().interval_in_percent(),
-            if is_open { " A loss of 5 % is not ruled out: raise --rounds or --measure." } else { "" }
         )
     }
+}
+
+/// The means of the primary figures over all rows, and then over those of each system.
+fn means_of<'a>(rows: &'a [Row], figures: &[Figure<'_>], resolution: Option<f64>) -> Vec<Figure<'a>> {
+    let systems = BTreeSet::from_iter(rows.iter().map(|row| &row.offered.system[..]));
+    let mut groups = vec![None];
+    if systems.len() > 1 {
+        groups.extend(systems.into_iter().map(Some));
+    }
+    let mut all = Vec::new();
+    for &system in &groups {
+        for (metric, _) in FIGURES {
+            let mut changes = Vec::new();
+            for figure in figures.iter().filter(|it| system.is_none() || it.system == system) {
+                if let Some(row) = figure.row.filter(|_| figure.change.name == metric.name()) {
+                    changes.push((&figure.change, row.rounds.len()));
+                }
+            }
+            let margin = means::margin(changes.len(), rows.len(), resolution);
+            let mean = means::of(&changes, groups.len() * FIGURES.len(), margin);
+            all.extend(mean.map(|change| Figure { system, row: None, change }));
+        }
+    }
+    all
 }
 
 /// The answer for the version.
@@ -189,21 +271,20 @@ pub(super) struct Judgement<'a> {
     pub(super) answer: Answer,
     reason: String,
     figures: Vec<Figure<'a>>,
+    means: Vec<Figure<'a>>,
     not_judged: Vec<String>,
 }
 
 impl<'a> Judgement<'a> {
-    pub(super) fn of(rows: &'a [Row]) -> Self {
+    pub(super) fn of(rows: &'a [Row], resolution: Option<f64>) -> Self {
         let (mut answers, mut wanted, mut figures) = (Vec::new(), Vec::new(), Vec::new());
         let mut tails = Vec::new();
         for row in rows {
-            let is_open = row.cells().any(|(_, cell)| cell.offered_per_s.is_some());
-            let own = &FIGURES[usize::from(is_open)..];
             match row.flaw() {
                 Some((answer, reason)) => answers.push((answer, format!("{}: {reason}.", row.name()))),
                 None => {
-                    wanted.extend(own.iter().map(|figure| (row, *figure, own.len())));
-                    tails.extend(row.tail(rows.len()).map(|change| Figure { row, change }));
+                    wanted.extend(row.primary_figures().iter().map(|figure| (row, *figure)));
+                    tails.extend(row.tail(rows.len()).map(|change| Figure::of(row, change)));
                     // Turns may flatter a version, so its figures can only show that the new one is slower.
                     answers.extend(row.unsteady_version().map(|version| {
                         let reason = "does not sustain what it shows in turns: compare without --turns";
@@ -212,13 +293,10 @@ impl<'a> Judgement<'a> {
                 }
             }
         }
-        for &(row, (metric, figure), in_row) in &wanted {
-            let among = |figures: usize| row.change(figure, 1.0 - ERROR_MAX / figures as f64);
-            match among(wanted.len()).zip(among(in_row)) {
-                Some((among_all, alone)) => figures.push(Figure {
-                    row,
-                    change: Change { among_all, ..Change::of(metric, Role::Primary, alone) },
-                }),
+        let margin = means::margin(1, rows.len(), resolution);
+        for &(row, (metric, figure)) in &wanted {
+            match row.primary(metric, figure, wanted.len()) {
+                Some(change) => figures.push(Figure::of(row, Change { margin, ..change })),
                 None => answers
                     .push((Answer::CannotTell, format!("{}: {} is unknown.", row.name(), metric.name()))),
             }
@@ -226,21 +304,25 @@ impl<'a> Judgement<'a> {
         let not_judged =
             answers.iter().filter(|it| it.0 == Answer::CannotTell).map(|it| it.1.clone()).collect();
         figures.append(&mut tails);
-        figures.sort_by_key(|figure| rows.iter().position(|row| std::ptr::eq(row, figure.row)));
-        let deciding = figures.iter().filter(|figure| figure.change.decides());
+        figures.sort_by_key(|figure| {
+            rows.iter().position(|row| figure.row.is_some_and(|own| std::ptr::eq(row, own)))
+        });
+        let means = means_of(rows, &figures, resolution);
+        let deciding = means.iter().chain(&figures).filter(|figure| figure.change.decides());
         answers.extend(deciding.map(|figure| (figure.change.answer(), figure.in_words())));
         let (answer, reason) = rule::decide(&answers, figures.iter().map(|figure| &figure.change))
             .unwrap_or((Answer::CannotTell, "the plan has no rows.".into()));
-        Self { answer, reason, figures, not_judged }
+        Self { answer, reason, figures, means, not_judged }
     }
 
     pub(super) fn report(&self) -> String {
         let caption = "change: new against old in the same cycles. All intervals hold together with a confidence of 95 %. \
-                       at worst: with that confidence for its row alone. A tail decides only if it rises by half.";
-        let layout = Table::of(&self.figures[..])
-            .titled("row", |it| word(it.row.name()))
+                       at worst: with that confidence for its figure alone. A tail decides only if it rises by half.";
+        let shown = Vec::from_iter(self.figures.iter().chain(self.means.iter().rev()));
+        let layout = Table::of(&shown)
+            .titled("row", |it| word(it.subject()))
             .titled("figure", |it| word(it.change.name))
-            .titled("rounds", |it| number(it.row.rounds.len().to_string()))
+            .titled("rounds", |it| number(it.row.map(|row| row.rounds.len().to_string()).unwrap_or_default()))
             .titled("change", |it| number(percent(it.estimate().value)))
             .titled("interval", |it| number(it.estimate().interval_in_percent()))
             .titled("at worst", |it| number(percent(it.change.worst())))
@@ -259,8 +341,8 @@ impl<'a> Judgement<'a> {
     pub(super) fn json(&self, what: &str, rows: &[Row]) -> String {
         let figure = |it: &Figure<'_>| {
             json!({
-                "system": it.row.offered.system,
-                "cell": it.row.offered.cell,
+                "system": it.system,
+                "cell": it.row.map(|row| &row.offered.cell),
                 "figure": it.change.name,
                 "change": it.estimate().value.exp_m1(),
                 "interval": [it.estimate().interval.start().exp_m1(), it.estimate().interval.end().exp_m1()],
@@ -273,6 +355,7 @@ impl<'a> Judgement<'a> {
             "answer": self.answer.name(),
             "reason": self.reason,
             "figures": Vec::from_iter(self.figures.iter().map(figure)),
+            "means": Vec::from_iter(self.means.iter().map(figure)),
             "not_judged": self.not_judged,
             "rows": rows,
         });
@@ -281,113 +364,4 @@ impl<'a> Judgement<'a> {
 }
 
 #[cfg(test)]
-mod tests {
-    use rand::{RngExt, SeedableRng};
-    use rand_pcg::Pcg32;
-
-    use super::*;
-
-    /// The ratio of two clusters varies by 3 %, and that of a cycle by 10 %. The figures vary independently, and only the throughput
-    /// changes, which is the hardest case for both kinds of error.
-    fn row(rounds: usize, throughput: f64, chance: &mut Pcg32) -> Row {
-        let mut factors = |deviation: f64| {
-            [(); 3].map(|()| (deviation * (0..3).map(|_| chance.random_range(-1.0..1.0)).sum::<f64>()).exp())
-        };
-        let turn = |[length, cpu, p50]: [f64; 3]| Turn {
-            operations: 1000,
-            length_ns: (2e8 * length) as u64,
-            cpu_ns: (1e8 * cpu) as u64,
-            p50_ns: Some((1e6 * p50) as u64),
-            ..Turn::default()
-        };
-        let cell = || Some(Cell { verdict: Verdict::Linearizable, ..Cell::default() });
-        let pair = |_| {
-            let mut luck = factors(0.03);
-            luck[0] /= throughput;
-            let cycles = (0..super::super::CYCLES)
-                .map(|_| [(); 2].map(|()| factors(0.1 / 2f64.sqrt())))
-                .map(|[old, new]| [turn(old), turn([0, 1, 2].map(|at| luck[at] * new[at]))]);
-            Pair { old: cell(), new: cell(), cycles: cycles.collect() }
-        };
-        Row { rounds: (0..rounds).map(pair).collect(), ..Row::default() }
-    }
-
-    /// How many of 200 comparisons are SLOWER, FASTER and SAME.
-    fn answers(rows: usize, rounds: usize, throughput: f64) -> [usize; 3] {
-        let mut chance = Pcg32::seed_from_u64(1);
-        let all = [(); 200].map(|()| {
-            Judgement::of(&Vec::from_iter((0..rows).map(|_| row(rounds, throughput, &mut chance)))).answer
-        });
-        let counts = [Answer::Slower, Answer::Faster, Answer::Same]
-            .map(|it| all.iter().filter(|answer| **answer == it).count());
-        eprintln!("{rows} rows, {rounds} rounds, throughput {throughput}: {counts:?}");
-        counts
-    }
-
-    #[test]
-    fn five_percent_less_throughput_is_found_in_nine_of_ten_comparisons() {
-        assert!(answers(1, 20, 0.95)[0] >= 180);
-        let [_, faster, same] = answers(1, 12, 0.95);
-        assert!(faster + same <= 4, "with too few rounds, it does not pass either");
-    }
-
-    #[test]
-    fn equal_versions_differ_in_at_most_one_of_twenty_comparisons_however_many_rows_they_have() {
-        let ([slower, faster, same], many) = (answers(1, 20, 1.0), answers(5, 6, 1.0));
-        assert!(slower + faster <= 10 && same >= 160 && many[0] + many[1] <= 10);
-    }
-
-    #[test]
-    fn among_many_rows_a_loss_is_ruled_out_as_in_its_row_alone() {
-        let mut chance = Pcg32::seed_from_u64(1);
-        let rows =
-            Vec::from_iter((0..55).map(|place| row(20, if place == 0 { 0.95 } else { 1.0 }, &mut chance)));
-        let worst = |rows| Vec::from_iter(Judgement::of(rows).figures.iter().map(|it| it.change.worst()));
-        assert_eq!(worst(&rows), Vec::from_iter(rows.chunks(1).flat_map(worst)));
-        let Judgement { answer, figures, .. } = Judgement::of(&rows);
-        assert!(matches!(answer, Answer::Slower | Answer::CannotTell));
-        assert!(figures[0].change.answer() != Answer::Same);
-        assert!(figures.iter().filter(|it| it.change.answer() == Answer::Same).count() >= 155);
-    }
-
-    #[test]
-    fn a_longer_tail_is_slower_also_with_too_few_answers_for_a_p99() {
-        let judge = |p99_ns: Option<u64>, new_ms: u64| {
-            let mut row = row(60, 1.0, &mut Pcg32::seed_from_u64(1));
-            for (round, pair) in (0..).zip(&mut row.rounds) {
-                for (cell, ms) in [(&mut pair.old, 10), (&mut pair.new, new_ms + round % 3)] {
-                    let times = &mut cell.as_mut().unwrap().response_ns;
-                    (times.p99, times.max) = (p99_ns.map(|ns| ns * ms), Some(2_000_000 * ms));
-                }
-            }
-            let Judgement { answer, reason, .. } = Judgement::of(std::slice::from_ref(&row));
-            format!("{}: {reason}", answer.name())
-        };
-        assert!(judge(Some(1_000_000), 80).starts_with("SLOWER: p99 of "));
-        assert!(judge(None, 80).starts_with("SLOWER: max of "));
-        let slightly = judge(Some(1_000_000), 11);
-        assert!(slightly.starts_with("SAME: ") && slightly.contains(", p99 +2"), "{slightly}");
-    }
-
-    #[test]
-    fn a_gain_hides_no_flaw() {
-        let answer = |change: fn(&mut Cell)| {
-            let mut row = row(60, 1.5, &mut Pcg32::seed_from_u64(1));
-            row.rounds.iter_mut().flat_map(|pair| &mut pair.new).for_each(change);
-            Judgement::of(&[row]).answer
-        };
-        assert_eq!(answer(|_| ()), Answer::Faster);
-        assert_eq!(answer(|new| (new.service_ns.count, new.errors) = (990, 10)), Answer::Slower);
-        assert_eq!(answer(|new| new.verdict = Verdict::Violated), Answer::Violated);
-        assert_eq!(answer(|new| new.verdict = Verdict::Unknown), Answer::CannotTell);
-        assert_eq!(answer(|new| new.value_bytes += 1), Answer::CannotTell);
-    }
-
-    #[test]
-    fn a_row_that_one_version_lacks_does_not_pass() {
-        let mut rows = Row::all([vec![Offered::default()], Vec::new()]);
-        rows.push(row(60, 1.5, &mut Pcg32::seed_from_u64(1)));
-        let Judgement { answer, reason, .. } = Judgement::of(&rows);
-        assert!(answer == Answer::CannotTell && reason.contains("the new version lacks"), "{reason}");
-    }
-}
+mod tests;

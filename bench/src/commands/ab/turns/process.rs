@@ -20,7 +20,7 @@ const ENDING_MAX: Duration = Duration::from_secs(10);
 
 /// A run of one version. Dropping it ends the run, and waits for that.
 pub(super) struct Process<'a> {
-    version: &'static str,
+    pub(super) version: &'static str,
     child: Child,
     lines: Receiver<String>,
     errors: NamedTempFile,
