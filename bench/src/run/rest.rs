@@ -2,8 +2,8 @@
 //!
 //! A virtual machine may stall all syncs for about 100 ms, two seconds after processes have freed much memory, and for about 20 ms
 //! after two more. The likely cause is that Linux then reports free pages. One such stall sets the 99th percentile of a short
-//! measurement. So an open loop waits until the host machine has rested. In a search, only the second attempt at a rate and a
-//! confirmation wait. The command before the run counts as heavy, unless the kernel has seen a calm machine.
+//! measurement. So an open loop waits until the host machine has rested. In the first round of a search, only the second attempt
+//! at a rate and a confirmation wait. The command before the run counts as heavy, unless the kernel has seen a calm machine.
 
 use std::time::Duration;
 

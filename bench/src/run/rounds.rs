@@ -204,10 +204,10 @@ impl<'a, 'p> Runner<'a, 'p> {
         if point.load == Load::Saturate && point.has_load() {
             return self.saturate(job)?.map_or(Ok(None), |job| self.measure_continuous(plan, &job));
         }
-        if point.load.rate_per_s().is_some()
-            && !point.subject.is_simulated()
-            && (point.objective.is_none() || point.place.steps.last() == Some(&Step::Again))
-        {
+        let may_be_tried_again = point.objective.is_some()
+            && job.slot.round == 1
+            && point.place.steps.last() != Some(&Step::Again);
+        if point.load.rate_per_s().is_some() && !point.subject.is_simulated() && !may_be_tried_again {
             self.measurer.wait_for_rest();
         }
         let measured = self.measurer.continuous(plan, job, self.results)?;

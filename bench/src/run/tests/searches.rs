@@ -32,6 +32,8 @@ fn a_later_round_begins_at_the_capacity_and_only_the_first_has_an_overload() {
     assert_eq!(found(&ran), [("raft", Some(10_000.0))]);
     assert_eq!(rates(&ran, |cell| cell.round == 1)[..5], [1_000.0, 2_000.0, 4_000.0, 8_000.0, 16_000.0]);
     assert_eq!(rates(&ran, |cell| cell.round == 2), [10_000.0, 11_200.0]);
+    let count = ran.script.measured.len();
+    assert!(ran.script.rests.ends_with(&[count - 2, count - 1]), "no second try makes up for a stall");
     let overloads = ran.cells().iter().filter(|cell| has_step(cell, Step::Overload));
     assert_eq!(overloads.map(|cell| cell.round).collect::<Vec<_>>(), [1]);
 }
