@@ -80,13 +80,13 @@ fn verdict_after(between: impl FnOnce(&mut Fleet, &mut Contact, &Path, &Path)) -
     let mut first = offered(&contact, reading.clone());
     between(&mut fleet, &mut contact, &folder, before.path());
     let mut second = Spec { preload: false, entropy: reading.entropy + 1, ..reading };
-    // A stall may leave a short load without a read of some key.
+    // A stall may leave a short load without a read of some key. The seed stays, because it makes the values.
     let mut unread = std::collections::BTreeSet::from_iter(0..second.keys);
     while !unread.is_empty() {
         let history = offered(&contact, second.clone()).history;
         history.iter().for_each(|operation| _ = unread.remove(&operation.key));
         first.history.append(history);
-        (second.seed, second.entropy) = (second.seed + 1, second.entropy + 1);
+        (second.measure, second.entropy) = (2 * second.measure, second.entropy + 1);
     }
     fleet.stop().unwrap();
     Pieces::new(Model::Register, qlab_checker::Options::default()).conclude(first.history).unwrap().verdict
