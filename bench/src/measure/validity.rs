@@ -23,7 +23,7 @@ use crate::measure::effects::undisturbed_slices;
 
 /// Share of one processor above which the generator's thread is busy. In a closed loop, it then counts as the bottleneck.
 const GENERATOR_CPU_SHARE_MAX: f64 = 0.9;
-/// The median lag from which a busy generator of an open loop does. Its batches grow with the rate, so it is busy long before it lags.
+/// The median lag above which a busy generator is the bottleneck of an open loop. It can be busy and still on time.
 const GENERATOR_LAG_NS_MAX: u64 = 1_000_000;
 /// Errors and unknown outcomes per operation above which a row is suspect.
 const ERROR_SHARE_SUSPECT: f64 = 0.001;

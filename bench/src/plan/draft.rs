@@ -342,7 +342,7 @@ impl Draft {
         }
     }
 
-    /// The plan as TOML that earlier versions read too. All its cells have the rounds and the turns of the plan.
+    /// The plan as TOML without `rounds_max` and `turn_length`, for `qlab ab`: the other version may refuse these keys.
     pub(crate) fn into_uniform_toml(mut self) -> String {
         for cell in &mut self.cells {
             for key in [ROUNDS_MAX_KEY, TURN_LENGTH_KEY] {

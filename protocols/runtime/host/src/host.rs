@@ -76,7 +76,7 @@ impl Line {
 // Withheld answers fit the part of a queue that `clients` leaves free.
 const _: () = assert!(KEPT_BYTES_MAX <= CLIENT_QUEUE_BYTES / 16);
 
-/// A leader begins no further entry so long after the start of a burst, if it has executed many commands.
+/// The time from the start of a burst after which a leader postpones further entries.
 const EXECUTION_TIME_MAX: Duration = Duration::from_millis(25);
 
 const JOURNAL_FAILED: &str = "the journal failed; a replica that cannot write its journal must stop";

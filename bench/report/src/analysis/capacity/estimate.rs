@@ -1,7 +1,7 @@
 //! A capacity with its confidence interval, from all windows of its searches. All values are logarithms of rates.
 //!
 //! Near the capacity, a rate passes in one window and fails in the next. So a round gives the boundary that the fewest of its windows
-//! contradict, and a stray result moves it by half a step at most. Rounds have fresh clusters, and the interval is Student's over them.
+//! contradict, and a stray result far from it does not move it. Rounds have fresh clusters, and the interval is Student's over them.
 //! Rounds that agree still leave the boundary anywhere between two rates, so the interval is never narrower than that gap.
 
 use super::{Capacity, Obstacle, is_confirmation};
