@@ -3,7 +3,7 @@
 //! A figure of speed is compared twice. Its *absolute* change is what a user sees, but the host machine may have caused it. Its *relative* change
 //! is that of its ratio to a base in the same round, which the host machine hardly moves. The base is the floor. In plans without it, the
 //! base is the same system in the cell `default`, or with the first value of an option. Capacities have another base if that of the floor
-//! is unknown.
+//! is unknown. A throughput in turns has a second test, against the other systems: see `peers`.
 //!
 //! A time or a rate has changed if the test for all figures together rejects that the runs are equal, its own interval excludes 0, and the
 //! change exceeds the threshold. It has not changed if its interval lies within the threshold. Counts are compared by their values.
@@ -19,6 +19,7 @@ mod base;
 mod gaps;
 mod host;
 mod omission;
+mod peers;
 pub(crate) mod shift;
 mod turns;
 
@@ -295,6 +296,10 @@ pub(crate) fn between(runs: [&Measured<'_>; 2], threshold: Option<f64>) -> Resul
         });
     }
     let noise = decide(&mut figures, &same, threshold);
+    // Where products are controls, their changes set the threshold.
+    if same.is_empty() {
+        peers::decide(&mut figures, runs);
+    }
     host::judge(&mut figures, &same, runs.iter().all(|run| run.has_only_floors()));
     figures.sort_by_key(|figure| figure.change);
     let mut conditions = controls(&figures, &same);
@@ -338,9 +343,9 @@ impl Figure {
     fn of(own: &Cell, base: Option<Side<'_>>, quantity: Quantity, runs: [&Measured<'_>; 2]) -> Option<Self> {
         let side = side(own);
         let values: Samples = runs.map(|run| run.values(side, &quantity));
-        let absolute =
+        let mut absolute =
             Shift::of(&values, &quantity).filter(|shift| quantity.is_tested() || !shift.is_nothing())?;
-        let relative = base.filter(|_| quantity.nature() == Nature::Speed).and_then(|base| {
+        let mut relative = base.filter(|_| quantity.nature() == Nature::Speed).and_then(|base| {
             let ratio = |(own, base): (&Option<f64>, Option<f64>)| Some((*own)? / base?);
             let ratios = [0, 1]
                 .map(|run| values[run].iter().zip(runs[run].values(base, &quantity)).map(ratio).collect());
@@ -348,6 +353,12 @@ impl Figure {
                 turns::shift(runs, [side, base], &quantity).or_else(|| Shift::of(&ratios, &quantity))?;
             Some((name_of_base(side, base).to_owned(), shift))
         });
+        // A search begins where that of the round before has ended. So ranks overstate what its rounds show.
+        if quantity.is_capacity() {
+            let half_width = absolute.spread_of_means();
+            absolute.widen(half_width);
+            relative.iter_mut().for_each(|(_, shift)| shift.widen(half_width));
+        }
         // One operation at a time shares nothing, unless a store exchanges its writes in rounds. A mix is drawn by chance, and a program
         // may send messages by a timer.
         let is_unshared = own.load == "closed:1"

@@ -2,9 +2,9 @@
 
 use super::{Change, Quantity, ROUNDS_MIN};
 use crate::{
-    analysis::quantity::Nature,
+    analysis::{interval::CONFIDENCE, quantity::Nature},
     spread::Spread,
-    statistics::{Estimate, Samples, shift},
+    statistics::{Estimate, Samples, shift, student},
 };
 
 /// Highest probability with which equal runs may be called different.
@@ -100,6 +100,23 @@ impl Shift {
         })
     }
 
+    /// Half of Student's interval for the difference of the two runs' means, without pooling their variances.
+    pub(super) fn spread_of_means(&self) -> f64 {
+        let half_width = |values: &Vec<f64>| match values.len() {
+            0 | 1 => 0.0,
+            count => student::quantile(CONFIDENCE, count - 1) * (squares(values) / (count * (count - 1)) as f64).sqrt(),
+        };
+        let [before, after] = known(&self.samples).each_ref().map(half_width);
+        before.hypot(after)
+    }
+
+    /// Makes the interval reach at least so far from the estimate.
+    pub(super) fn widen(&mut self, half_width: f64) {
+        if let Some(Estimate { value, interval }) = &mut self.estimate {
+            *interval = interval.start().min(*value - half_width)..=interval.end().max(*value + half_width);
+        }
+    }
+
     pub(crate) fn medians(&self) -> [f64; 2] {
         self.spreads.map(|spread| spread.median)
     }
@@ -177,12 +194,8 @@ impl Shift {
     /// The rounds with which the interval would exclude 0 or fit within the threshold, if the change and the spread stayed as they are.
     fn rounds_needed(&self, threshold: f64) -> usize {
         let known = known(&self.samples);
-        let squares = |values: &Vec<f64>| {
-            let mean = values.iter().sum::<f64>() / values.len() as f64;
-            values.iter().map(|value| (value - mean).powi(2)).sum::<f64>()
-        };
         let freedom = known.iter().map(|values| values.len().saturating_sub(1)).sum::<usize>().max(1);
-        let variance = known.iter().map(squares).sum::<f64>() / freedom as f64;
+        let variance = known.iter().map(|values| squares(values)).sum::<f64>() / freedom as f64;
         let size = self.value.abs();
         // A change close to the threshold would need any number of rounds, but is unlikely to stay there.
         let half_width =
@@ -190,6 +203,12 @@ impl Shift {
         let needed = (2.0 * variance * (HALF_WIDTH / half_width).powi(2)).ceil() as usize;
         needed.max(known[0].len().min(known[1].len()) + 1).max(ROUNDS_MIN)
     }
+}
+
+/// The sum of the squared distances from the mean.
+fn squares(values: &[f64]) -> f64 {
+    let mean = values.iter().sum::<f64>() / values.len() as f64;
+    values.iter().map(|value| (value - mean).powi(2)).sum()
 }
 
 fn known(samples: &Samples) -> [Vec<f64>; 2] {

@@ -52,7 +52,7 @@ fn a_change_that_the_floor_shares_is_shown_and_is_not_that_of_the_system() {
         comparison.controls
     );
     let text = text(&comparison, None, false);
-    assert_has(&text, &["The floor moved as well", "throughput of raft in saturated (-50 %)"]);
+    assert_has(&text, &["The baseline moved as well", "throughput of raft in saturated (-50 %)"]);
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn the_text_opens_with_what_changed_and_has_a_row_for_each_system() {
     let [brief, all] = [false, true].map(|has_all| text(&comparison, None, has_all));
     assert!(
         brief.starts_with("Changed: relative to their bases, 1 worse")
-            && brief.contains(&format!("--all shows all {} figures", comparison.figures.len())),
+            && brief.contains(&format!("--all shows all {} metrics", comparison.figures.len())),
         "{brief}"
     );
     let rows =
@@ -118,7 +118,7 @@ fn without_a_floor_a_change_may_be_that_of_the_host_machine() {
         (findings(&comparison), conclusion(&comparison)),
         ((Finding::Worse, None), Conclusion::Unknown)
     );
-    assert!(text(&comparison, None, false).contains("may be that of the host machine"));
+    assert!(text(&comparison, None, false).contains("may be that of the host"));
 }
 
 #[test]
@@ -231,6 +231,19 @@ fn a_change_must_exceed_that_of_the_same_etcd() {
     newer.manifest.etcd_version = Some("3.6.0".into());
     let newer = compare(&before, &newer).unwrap();
     assert_eq!((newer.count(Change::Worse), newer.noise.len()), (1, 1));
+}
+
+#[test]
+fn a_capacity_changes_only_by_more_than_its_own_intervals_allow() {
+    let run = |per_s: [f64; 4]| {
+        let search = |system: &'static str, round, per_s: f64| {
+            [searched(per_s, 1), searched(1.12 * per_s, 90)].map(|it| Cell { system: system.into(), round, ..it })
+        };
+        run_of((1..).zip(per_s).flat_map(|(round, own)| [search(FLOOR, round, 9e5), search("raft", round, own)]).flatten())
+    };
+    let concluded = |before, after| conclusion(&compare(&run(before), &run(after)).unwrap());
+    assert_eq!(concluded([35e3, 50e3, 35e3, 45e3], [31e3, 18e3, 28e3, 25e3]), Conclusion::NotWorse);
+    assert_eq!(concluded([40e3, 45e3, 40e3, 40e3], [25e3, 28e3, 25e3, 25e3]), Conclusion::Worse);
 }
 
 #[test]

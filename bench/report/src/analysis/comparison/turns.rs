@@ -21,29 +21,34 @@ impl Measured<'_> {
         if self.is_in_turns(side) { TURN_ROUNDS_MIN } else { ROUNDS_MIN }
     }
 
-    /// The ratio in each round in which both rows have a result.
-    fn ratios(&self, [side, base]: [Side<'_>; 2], quantity: &Quantity) -> Vec<RoundRatio> {
-        let ratio = |&own: &usize| {
-            let other =
-                *self.places(base).iter().find(|it| self.cells[**it].round == self.cells[own].round)?;
-            let of_rows =
-                RoundRatio::of_rows(self.figures[own].get(quantity)? / self.figures[other].get(quantity)?);
-            Some(
-                within_cycles(&self.cells, [&self.cells[own], &self.cells[other]], quantity)
-                    .unwrap_or(of_rows),
-            )
-        };
-        self.places(side).iter().filter_map(ratio).collect()
+    /// The ratio of the round at this place to the same round of the base; `None` unless both have a result.
+    pub(super) fn ratio(&self, own: usize, base: Side<'_>, quantity: &Quantity) -> Option<RoundRatio> {
+        let other = *self.places(base).iter().find(|it| self.cells[**it].round == self.cells[own].round)?;
+        let of_rows =
+            RoundRatio::of_rows(self.figures[own].get(quantity)? / self.figures[other].get(quantity)?);
+        Some(within_cycles(&self.cells, [&self.cells[own], &self.cells[other]], quantity).unwrap_or(of_rows))
     }
 }
 
 /// `None` unless both runs have enough rounds of the row and of its base in turns.
-pub(super) fn shift(runs: [&Measured<'_>; 2], sides: [Side<'_>; 2], quantity: &Quantity) -> Option<Shift> {
-    let [before, after] = runs.map(|run| {
-        let rounds = sides.iter().all(|it| run.is_in_turns(*it)).then(|| run.ratios(sides, quantity));
-        rounds.filter(|it| it.len() >= TURN_ROUNDS_MIN)
-    });
-    let rounds = [before?, after?];
+pub(super) fn shift(
+    runs: [&Measured<'_>; 2],
+    [side, base]: [Side<'_>; 2],
+    quantity: &Quantity,
+) -> Option<Shift> {
+    if !runs.iter().all(|run| run.is_in_turns(side) && run.is_in_turns(base)) {
+        return None;
+    }
+    let rounds =
+        runs.map(|run| run.places(side).iter().filter_map(|own| run.ratio(*own, base, quantity)).collect());
+    shift_of_rounds(rounds, quantity)
+}
+
+/// `None` unless both runs have enough ratios.
+pub(super) fn shift_of_rounds(rounds: [Vec<RoundRatio>; 2], quantity: &Quantity) -> Option<Shift> {
+    if rounds.iter().any(|it| it.len() < TURN_ROUNDS_MIN) {
+        return None;
+    }
     let (estimate, p) = Mean::of(&rounds[1])?.since(Mean::of(&rounds[0])?)?;
     let mut shift =
         Shift::of(&rounds.map(|all| all.iter().map(|it| Some(it.value.exp())).collect()), quantity)?;
@@ -57,8 +62,8 @@ pub(super) fn changed_method(runs: [&Measured<'_>; 2]) -> Option<String> {
         runs[0].rounds_of(side(own)).next().is_some_and(|it| it.is_in_turns() != own.is_in_turns())
     };
     let method = match runs[1].firsts().into_iter().find(differs)?.is_in_turns() {
-        true => "turns instead of undivided windows",
-        false => "undivided windows instead of turns",
+        true => "turns instead of continuous windows",
+        false => "continuous windows instead of turns",
     };
-    Some(format!("{method}, which alone may change figures"))
+    Some(format!("{method}, which alone may change metrics"))
 }

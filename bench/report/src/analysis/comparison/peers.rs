@@ -1,0 +1,65 @@
+//! A second test of a throughput: against the other systems of its cell.
+//!
+//! The ratio to the baseline has the noise of two systems, and the baseline is the noisiest one. The mean of several systems has far less.
+//! But they may share the code that has changed. So this test decides only what the first one has left open, and only if the ratio to the
+//! baseline has moved the same way.
+
+use super::{Change, Figure, Measured, Side, shift::Shift, turns};
+use crate::analysis::interval::RoundRatio;
+use crate::format::metrics::THROUGHPUT;
+
+/// The name of the base in answers and in `--json`.
+const BASE: &str = "other systems";
+/// Fewest other systems whose mean is a base.
+const PEERS_MIN: usize = 3;
+
+/// Gives this base to the throughputs whose change only it proves.
+pub(super) fn decide(figures: &mut [Figure], runs: [&Measured<'_>; 2]) {
+    let takes_part = |it: &Figure| {
+        it.quantity.metric() == THROUGHPUT && it.is_primary() && it.deciding().p_of_turns.is_some()
+    };
+    let places = Vec::from_iter((0..figures.len()).filter(|place| takes_part(&figures[*place])));
+    let mut shifts = Vec::new();
+    for &place in &places {
+        let own = &figures[place];
+        let mut peers = Vec::from_iter(places.iter().map(|place| &figures[*place]));
+        peers.retain(|it| it.cell == own.cell && it.system != own.system);
+        if peers.len() >= PEERS_MIN {
+            shifts.extend(shift(own, peers, runs).map(|shift| (place, shift)));
+        }
+    }
+    let tests = shifts.len() as f64;
+    for (place, mut shift) in shifts {
+        let figure = &mut figures[place];
+        shift.p = shift.p_of_turns.map(|p| (p * tests).min(1.0));
+        shift.decide(&figure.quantity, figure.threshold);
+        let to_baseline = figure.deciding();
+        let agrees = to_baseline.value * shift.value.signum() > figure.threshold / 2.0;
+        if to_baseline.finding.rounds().is_some() && agrees && shift.finding.change() != Change::None {
+            figure.change = shift.finding.change();
+            figure.relative = Some((BASE.to_owned(), shift));
+        }
+    }
+}
+
+/// The change of the ratio to the geometric mean of the peers. Those that have changed most in either direction are left out.
+fn shift(own: &Figure, mut peers: Vec<&Figure>, runs: [&Measured<'_>; 2]) -> Option<Shift> {
+    peers.sort_by(|a, b| a.deciding().value.total_cmp(&b.deciding().value));
+    let extremes = (peers.len() + 1) / 4;
+    let peers = &peers[extremes..peers.len() - extremes];
+    let rounds = runs.map(|run| {
+        let mean = |place: &usize| {
+            let mut sum = 0.0;
+            for peer in peers {
+                sum += run.ratio(*place, side(peer), &own.quantity)?.value;
+            }
+            Some(RoundRatio::of_rows((sum / peers.len() as f64).exp()))
+        };
+        run.places(side(own)).iter().filter_map(mean).collect()
+    });
+    turns::shift_of_rounds(rounds, &own.quantity)
+}
+
+fn side(figure: &Figure) -> Side<'_> {
+    Side { cell: &figure.cell, system: &figure.system }
+}
