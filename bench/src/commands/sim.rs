@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use indicatif::ProgressBar;
 use qlab_engine::scenario::{self, ScenarioError};
 use qlab_engine::{Choice, Outcome, Schedule, Summary, Worlds, cut_down};
@@ -25,6 +25,12 @@ use crate::registry::Registry;
 
 /// Lines of a failing world's trace that a campaign prints.
 const TRACE_LINES_MAX: usize = 40;
+
+const SHORT: &str = "\
+Examples:
+  qlab sim raft                      1,000 simulations of Raft
+  qlab sim raft --seed 42 --trace    print the trace of one simulation
+  qlab sim --scenario protocols/pbft/scenarios/normal.txt --trace";
 
 const EXAMPLES: &str = "\
 Examples:
@@ -58,7 +64,7 @@ Exit code: 0 when every invariant and law holds, 1 when one is broken.";
 
 /// Flags of `sim`.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = SHORT, after_long_help = EXAMPLES, group = ArgGroup::new("single").args(["seed", "scenario"]))]
 pub struct SimArgs {
     /// System under test. Without it, all systems are tested, one after the other.
     #[arg(value_parser = flags::names(Registry::installed().entries().map(|entry| entry.about.name)))]
@@ -82,8 +88,8 @@ pub struct SimArgs {
     /// five laws of performance. Each seed draws its own cluster, workload and faults.
     #[arg(long, conflicts_with_all = ["machine", "variant", "faults", "trace", "shrink", "scenario"])]
     stack: bool,
-    /// Print a trace of the simulation of --seed.
-    #[arg(long, requires = "seed")]
+    /// Print each step of the simulation of --seed, or of --scenario.
+    #[arg(long, requires = "single")]
     trace: bool,
     /// If the simulation of --seed breaks an invariant, search for a smaller one that breaks it, too.
     #[arg(long, requires = "seed")]
@@ -153,7 +159,7 @@ fn machine_kind(text: &str) -> Result<MachineKind, String> {
 /// Runs the simulation that the flags describe.
 fn simulate(args: &SimArgs, interrupt: &Interrupt) -> Result<Report, SimError> {
     if let Some(path) = &args.scenario {
-        return run_scenario(&moved_scenario(path).unwrap_or_else(|| path.clone()), args.rewrite);
+        return run_scenario(&moved_scenario(path).unwrap_or_else(|| path.clone()), args);
     }
     let choice: Choice = args.faults.parse().map_err(|error| SimError::Usage(format!("{error}")))?;
     let mut chosen = Vec::new();
@@ -232,21 +238,26 @@ fn moved_scenario(path: &Path) -> Option<PathBuf> {
 }
 
 /// Runs a scenario. It holds if every invariant and every expectation holds, and if its output is the one in its file.
-fn run_scenario(path: &Path, rewrite: bool) -> Result<Report, SimError> {
+fn run_scenario(path: &Path, args: &SimArgs) -> Result<Report, SimError> {
     let named = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
     let text = qlab_input::text::read(path).map_err(|error| SimError::Usage(named(&error)))?;
     let systems: Vec<_> = Registry::installed().entries().filter_map(|entry| entry.scenarios).collect();
-    let performance = match scenario::run(&systems, &text) {
+    let (result, steps) = scenario::run_traced(&systems, &text);
+    let steps = if args.trace { steps } else { String::new() };
+    let performance = match result {
         Ok(performance) => performance,
         Err(error @ ScenarioError::Unreadable { .. }) => {
             return Err(SimError::Usage(format!("{}:{error}", path.display())));
         }
-        Err(error) => return Ok(Report { text: format!("{}:{error}\n", path.display()), holds: false }),
+        Err(error) => {
+            return Ok(Report { text: format!("{steps}{}:{error}\n", path.display()), holds: false });
+        }
     };
-    let report = |text: &str, holds| Ok(Report { text: format!("{}: {text}\n", path.display()), holds });
+    let report =
+        |text: &str, holds| Ok(Report { text: format!("{steps}{}: {text}\n", path.display()), holds });
     match performance.difference {
         None => report("every invariant and every expectation holds", true),
-        Some(_) if rewrite => {
+        Some(_) if args.rewrite => {
             qlab_report::files::rewrite(path, &performance.rewritten)
                 .map_err(|error| anyhow::anyhow!(named(&error)))?;
             report("rewritten", true)

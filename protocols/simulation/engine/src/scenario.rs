@@ -85,12 +85,27 @@ impl Scenarios {
     /// Those of this protocol.
     #[must_use]
     pub const fn of<S: ScenarioProtocol>() -> Self {
-        Self { system: S::NAME, run: |text| runner::run::<S>(&script::read(text)?) }
+        Self { system: S::NAME, run: |text, steps| runner::run::<S>(&script::read(text)?, steps) }
     }
 }
 
 /// Runs a scenario of one of these systems to its end, or to the first error.
 pub fn run(systems: &[Scenarios], text: &str) -> Result<ScenarioOutput, ScenarioError> {
+    run_traced(systems, text).0
+}
+
+/// The same, and the steps up to its end or the error: each comment and command, and below a command what happened, also in `settle`.
+#[doc(hidden)]
+pub fn run_traced(systems: &[Scenarios], text: &str) -> (Result<ScenarioOutput, ScenarioError>, String) {
+    let mut steps = String::new();
+    (run_own_system(systems, text, &mut steps), steps)
+}
+
+fn run_own_system(
+    systems: &[Scenarios],
+    text: &str,
+    steps: &mut String,
+) -> Result<ScenarioOutput, ScenarioError> {
     let lines = script::read(text)?;
     let names = systems.iter().map(|scenarios| scenarios.system).collect::<Vec<_>>().join(", ");
     let first = lines.iter().find_map(|line| line.command.as_ref().map(|command| (line.number, command)));
@@ -99,7 +114,7 @@ pub fn run(systems: &[Scenarios], text: &str) -> Result<ScenarioOutput, Scenario
         return Err(ScenarioError::Impossible { line: first.map_or(1, |(line, _)| line), what });
     };
     match systems.iter().find(|scenarios| scenarios.system == name) {
-        Some(scenarios) => (scenarios.run)(text),
+        Some(scenarios) => (scenarios.run)(text, steps),
         None => {
             let what = format!("unknown system {name:?}; the systems are {names}");
             Err(ScenarioError::Impossible { line, what })

@@ -1,6 +1,10 @@
 //! Event log of a world, for people: one line for each event, with its time.
 
+mod readable;
+
 use qlab_kernel::Time;
+
+pub(crate) use self::readable::readable;
 
 /// The log. It records nothing unless it was requested.
 #[derive(Debug)]

@@ -27,6 +27,19 @@ use crate::world::Replica as _;
 
 const JOURNAL: &str = "W journals report no error without a disk fault";
 
+/// A line of a command's output.
+pub(crate) struct Said {
+    pub(crate) text: String,
+    /// Whether only a trace has it, and not the scenario's file.
+    pub(crate) is_traced_only: bool,
+}
+
+impl Said {
+    pub(crate) const fn printed(text: String) -> Self {
+        Self { text, is_traced_only: false }
+    }
+}
+
 /// Why a command failed.
 #[derive(Debug)]
 pub(crate) enum CommandError {
@@ -63,7 +76,7 @@ pub(crate) struct Cluster<S: ScenarioProtocol> {
     /// Random source for Byzantine behaviours.
     chance: Pcg32,
     /// Output of the present command.
-    pub(crate) printed: Vec<String>,
+    pub(crate) printed: Vec<Said>,
 }
 
 struct Replica<S: ScenarioProtocol> {
@@ -236,7 +249,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
 
     /// Checks the output of a burst, and sends it.
     fn handle_output(&mut self, node: NodeId, output: Output<S>) -> Result<(), CommandError> {
-        output.events.iter().for_each(|event| self.printed.push(describe_event(node, event)));
+        output.events.iter().for_each(|event| self.printed.push(Said::printed(describe_event(node, event))));
         self.check_laws(node, &output)?;
         for Outgoing { to, message, .. } in output.released {
             assert!(S::KINDS.contains(&S::kind(&message)), "KINDS lacks the kind of a message");
@@ -247,7 +260,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
                 for answer in answers(&frame) {
                     let answer = answer.expect("accepted frames are well-formed");
                     let text = self.clients.on_answer(*client, &answer);
-                    self.printed.extend(text);
+                    self.printed.extend(text.into_iter().map(Said::printed));
                 }
             }
         }
@@ -279,7 +292,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
 
     fn refuse(&mut self, line: String) {
         self.answered = Answered::Refused;
-        self.printed.push(line);
+        self.printed.push(Said::printed(line));
     }
 
     fn place(&self, node: NodeId) -> Result<usize, CommandError> {

@@ -4,7 +4,7 @@
 #[derive(Clone, Copy, Debug)]
 pub struct Scenarios {
     pub(super) system: &'static str,
-    pub(super) run: fn(&str) -> Result<ScenarioOutput, ScenarioError>,
+    pub(super) run: fn(&str, &mut String) -> Result<ScenarioOutput, ScenarioError>,
 }
 
 /// Why a scenario did not reach its end.

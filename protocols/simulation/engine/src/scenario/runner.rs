@@ -1,6 +1,6 @@
 //! Executes the commands of a scenario, one after the other.
 
-use super::cluster::{Cluster, CommandError};
+use super::cluster::{Cluster, CommandError, Said};
 use super::command::{Command, Expectation, GivenLog, Links, Shown};
 use super::protocol::ScenarioProtocol;
 use super::script::{self, Line};
@@ -10,15 +10,26 @@ use crate::panics::catch;
 
 const PANIC: &str = "panic";
 
-/// Runs a scenario of this system.
-pub(crate) fn run<S: ScenarioProtocol>(lines: &[Line<'_>]) -> Result<ScenarioOutput, ScenarioError> {
+/// Runs a scenario of this system, and appends what happens to `steps`.
+pub(crate) fn run<S: ScenarioProtocol>(
+    lines: &[Line<'_>],
+    steps: &mut String,
+) -> Result<ScenarioOutput, ScenarioError> {
     let mut runner = Runner::<S> { given: Vec::new(), cluster: None, broken: None, has_ended: false };
     let (mut rewritten, mut difference) = (String::new(), None);
     for line in lines {
-        let printed = match &line.command {
+        *steps += &format!("{}\n", line.text);
+        let said = match &line.command {
             Some(command) => runner.run_command(line.number, command)?,
             None => Vec::new(),
         };
+        let mut printed = Vec::new();
+        for Said { text, is_traced_only } in said {
+            *steps += &format!("    {text}\n");
+            if !is_traced_only {
+                printed.push(text);
+            }
+        }
         if printed != line.expected && difference.is_none() {
             let expected = line.expected.iter().map(|line| (*line).to_owned()).collect();
             difference = Some(Difference { line: line.number, expected, printed: printed.clone() });
@@ -41,7 +52,7 @@ struct Runner<S: ScenarioProtocol> {
 
 impl<S: ScenarioProtocol> Runner<S> {
     /// Executes a command and returns its output.
-    fn run_command(&mut self, line: usize, command: &Command) -> Result<Vec<String>, ScenarioError> {
+    fn run_command(&mut self, line: usize, command: &Command) -> Result<Vec<Said>, ScenarioError> {
         if self.has_ended {
             let what = "a scenario must end after a broken invariant".to_owned();
             return Err(ScenarioError::Impossible { line, what });
@@ -62,7 +73,7 @@ impl<S: ScenarioProtocol> Runner<S> {
             }
             Err(CommandError::Broken(violation)) => {
                 let what = violation.what.lines().next().unwrap_or_default();
-                printed.push(format!("BROKEN {}: {what}", violation.law));
+                printed.push(Said::printed(format!("BROKEN {}: {what}", violation.law)));
                 self.broken = Some((line, violation));
             }
         }

@@ -16,6 +16,7 @@ use crate::draw::below;
 use crate::faults::Fault;
 use crate::laws::Verdict;
 use crate::lock_clients::{LockClient, pause};
+use crate::trace::readable;
 use crate::world::WorldEvent;
 
 /// Largest difference between the rates of two clocks where safety does not depend on clocks, in parts per million. Such clocks only
@@ -72,7 +73,7 @@ impl World<'_> {
             let answer = answer.expect("accepted frames are well-formed");
             let lock_client = &mut self.lock_clients[client as usize];
             let Some((step, lock_event)) = lock_client.on_answer(self.now, &answer) else { continue };
-            self.trace.log(self.now, || format!("client {client} receives: {lock_event:?}"));
+            self.trace.log(self.now, || format!("client {client} receives {}", readable(&lock_event)));
             self.outcome.marks.lock_event(lock_event);
             self.lock_laws.answered(self.now, client, lock_event, &self.lock_clients)?;
             if let NextStep::Pause = step {

@@ -2,7 +2,7 @@
 
 use qlab_kernel::{Input, NodeId, NodeSet};
 
-use super::{Cluster, CommandError, Replica, id};
+use super::{Cluster, CommandError, Replica, Said, id};
 use crate::scenario::command::{Action, Links};
 use crate::scenario::in_flight::{Envelope, MESSAGES_MAX};
 use crate::scenario::protocol::ScenarioProtocol;
@@ -58,10 +58,9 @@ impl<S: ScenarioProtocol> Cluster<S> {
         let mut inboxes: Vec<Vec<Input<S::Message>>> = self.replicas.iter().map(|_| Vec::new()).collect();
         for Envelope { from, to, message, .. } in envelopes {
             let is_running = self.replicas[usize::from(to.0)].running.is_some();
-            if is_printed {
-                let suffix = if is_running { "" } else { " (the receiver is down)" };
-                self.printed.push(format!("{from} -> {to} {}{suffix}", S::describe(&message)));
-            }
+            let suffix = if is_running { "" } else { " (the receiver is down)" };
+            let text = format!("{from} -> {to} {}{suffix}", S::describe(&message));
+            self.printed.push(Said { text, is_traced_only: !is_printed });
             if is_running {
                 inboxes[usize::from(to.0)].push(Input::Message { from, message });
             }
@@ -117,6 +116,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
         let replica = &self.replicas[process];
         let Some(running) = replica.running.as_ref().filter(|_| !replica.is_paused) else { return Ok(false) };
         if running.wants_commit() {
+            self.printed.push(Said { text: format!("{process} syncs its disk"), is_traced_only: true });
             self.sync(id(process))?;
         } else if running.needs_burst() {
             self.burst(id(process), Vec::new())?;

@@ -2,7 +2,7 @@
 
 use qlab_kernel::NodeId;
 
-use super::{Cluster, CommandError, id};
+use super::{Cluster, CommandError, Said, id};
 use crate::scenario::command::Answered;
 use crate::scenario::in_flight::Envelope;
 use crate::scenario::protocol::{ReplicaState, ScenarioProtocol};
@@ -40,7 +40,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
             }
             None => format!("{node} down"),
         };
-        self.printed.push(line);
+        self.printed.push(Said::printed(line));
         Ok(())
     }
 
@@ -48,7 +48,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
     pub(crate) fn show_logs(&mut self) -> Result<(), CommandError> {
         for process in 0..self.replicas.len() {
             let log = self.state(id(process))?.map_or("down".to_owned(), |(state, _)| state.log);
-            self.printed.push(format!("{process}: {log}").trim_end().to_owned());
+            self.printed.push(Said::printed(format!("{process}: {log}").trim_end().to_owned()));
         }
         Ok(())
     }
@@ -57,7 +57,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
     pub(crate) fn show_messages(&mut self) {
         for Envelope { from, to, is_held, message } in self.in_flight.iter() {
             let held = if *is_held { " (held)" } else { "" };
-            self.printed.push(format!("{from} -> {to} {}{held}", S::describe(message)));
+            self.printed.push(Said::printed(format!("{from} -> {to} {}{held}", S::describe(message))));
         }
     }
 }
