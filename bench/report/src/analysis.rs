@@ -4,6 +4,7 @@ pub(crate) mod bases;
 pub(crate) mod capacity;
 pub(crate) mod causes;
 pub mod comparison;
+pub(crate) mod configurations;
 pub(crate) mod costs;
 pub(crate) mod differences;
 pub(crate) mod disturbance;

@@ -16,6 +16,7 @@
 //! | [`effects`] | ratios with their intervals |
 //! | [`spread`] | rounds that gossip needs, over the number of nodes |
 //! | `regions` | latency by the site of clients |
+//! | `overview` | the ratios and latencies of the short table |
 //! | `totals` | one bar for each row of a table |
 //!
 //! `catalogue` lists the charts of a run. They are made of `lines`, `plot` and `bars`, which lay them out for a `sheet`: a page, or one
@@ -33,6 +34,7 @@ pub mod load;
 pub(crate) mod memory;
 mod names;
 mod operations;
+pub(crate) mod overview;
 pub(crate) mod plot;
 pub mod recovery;
 pub(crate) mod regions;

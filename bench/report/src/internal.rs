@@ -35,7 +35,7 @@ pub use crate::format::{
 pub use crate::pages::{
     export::{others as other_exports, write as export},
     page::write_of as write_page,
-    terminal::{brief, of_sites, tables},
+    terminal::{short, tables},
     trend::{Stored, Trend, commit_under_test},
 };
 pub use crate::tables::{

@@ -22,6 +22,7 @@ pub(crate) mod ratio_list;
 pub mod ratio_table;
 pub(crate) mod regions;
 pub(crate) mod server;
+pub(crate) mod short;
 pub mod side_by_side;
 pub(crate) mod sites;
 pub(crate) mod study;

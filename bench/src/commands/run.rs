@@ -17,14 +17,25 @@ use crate::common::exit;
 use crate::common::interrupt::Interrupt;
 use crate::hosts::reach;
 use crate::model::Blueprint;
-use crate::plan::{MAIN_JOB, Plan};
+use crate::plan::Plan;
 use crate::run::checkpoint::Resumed;
 use crate::run::preview::{self, Preview};
 use crate::run::{self, Setting, Summary, ending::Ending};
 
 /// The flags beside `--resume` that leave the rest of the first command as it was.
-const NOT_OF_PLAN: [&str; 10] =
-    ["resume", "out", "hosts", "launcher", "ports", "wait_for_hosts", "live", "open", "json", "dry_run"];
+const NOT_OF_PLAN: [&str; 11] = [
+    "resume",
+    "out",
+    "hosts",
+    "launcher",
+    "ports",
+    "wait_for_hosts",
+    "live",
+    "open",
+    "all",
+    "json",
+    "dry_run",
+];
 
 /// What a command asks for.
 struct Request {
@@ -105,6 +116,7 @@ fn resumed(verb: Option<Verb>, flags: &MeasurementArgs, dir: &Path) -> anyhow::R
         (own.ports, own.wait_for_hosts) =
             (flags.ports.or(own.ports), flags.wait_for_hosts.or(own.wait_for_hosts));
         (own.live, own.open, own.json, own.dry_run) = (flags.live, flags.open, flags.json, flags.dry_run);
+        own.all = flags.all;
         request
     };
     request.args.measurement.out = resumed.out();
@@ -208,11 +220,14 @@ fn present(args: &RunArgs, plan: &Plan, summary: &Summary) -> anyhow::Result<Exi
             slo_misses,
             untested: &ending.untested,
         })? + "\n"
+    } else if args.measurement.all {
+        format!("{}{}\n", internal::tables(&summary.cells, console::width()), page.display())
     } else {
-        let brief = internal::brief(&summary.cells, console::width()).filter(|_| plan.name == MAIN_JOB);
-        let brief = brief.or_else(|| internal::of_sites(&summary.cells, console::width()));
-        let tables = brief.unwrap_or_else(|| internal::tables(&summary.cells, console::width()));
-        format!("{tables}{}\n", page.display())
+        let short = internal::short(&summary.cells, console::width());
+        format!(
+            "{short}Add --all for the full tables. The report has them, and charts:\n{}\n",
+            page.display()
+        )
     };
     print(&text)?;
     if args.measurement.open {

@@ -1,9 +1,12 @@
-//! `qlab book` from outside.
+//! `qlab book` from outside, and the published runs.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 
-use crate::{End, printed_in, shell, temp_dir};
+use qlab_report::Run;
+use qlab_report::internal::short;
+
+use crate::{End, entries, in_repository, printed_in, shell, temp_dir};
 
 #[test]
 fn a_document_keeps_its_text_if_it_cannot_be_written_and_its_link_and_permissions_if_it_can() {
@@ -23,4 +26,15 @@ fn a_document_keeps_its_text_if_it_cannot_be_written_and_its_link_and_permission
     assert_eq!(fs::metadata(&document).unwrap().permissions().mode() & 0o777, 0o640);
     assert!(link.is_symlink());
     assert_eq!(fs::read_dir(root.path()).unwrap().count(), 3, "no temporary file stays");
+}
+
+#[test]
+fn the_short_table_of_every_published_run_fits_80_columns() {
+    let plans = entries(&in_repository("results/runs"));
+    for dir in plans.iter().flat_map(|plan| entries(plan)).flat_map(|machine| entries(&machine)) {
+        let text = short(&Run::read(&dir).unwrap().cells, None);
+        println!("{}\n{text}", dir.display());
+        assert!(text.lines().all(|line| line.chars().count() <= 80), "{}\n{text}", dir.display());
+        assert!(text.starts_with("system ") && !text.contains(['?', '*']), "{}\n{text}", dir.display());
+    }
 }

@@ -12,10 +12,11 @@ use crate::{run, stored, temp_dir};
 const PROBE: &str = "<script>
 const root = document.documentElement;
 const styles = getComputedStyle(document.body);
-const isVisible = element => element.getBoundingClientRect().height > 0;
+const isVisible = element => element.checkVisibility();
 parent.document.title = JSON.stringify({
     width_px: innerWidth,
     overflow_px: root.scrollWidth - root.clientWidth,
+    height_px: root.scrollHeight,
     charts: [...document.querySelectorAll('svg')].filter(isVisible).length,
     rows: document.querySelectorAll('tr').length,
     is_dark: styles.backgroundColor === 'rgb(13, 17, 23)',
@@ -66,6 +67,7 @@ fn expect_readable_page(arguments: &str, headings: &[&str]) {
         assert_eq!(found["overflow_px"], 0, "{width_px} px: only charts and tables may scroll sideways");
         assert_eq!((&found["width_px"], &found["is_dark"]), (&width_px.into(), &is_dark.into()));
         assert_eq!(found["errors"], 0);
+        assert!(found["height_px"].as_u64() <= Some(3_000), "{found}: fold more");
         assert!(found["charts"].as_u64() >= Some(2) && found["rows"].as_u64() >= Some(5), "{found}");
     }
 }
@@ -73,7 +75,7 @@ fn expect_readable_page(arguments: &str, headings: &[&str]) {
 #[test]
 #[ignore = "needs the browser chromium"]
 fn the_page_of_a_sweep_is_readable_on_phones_and_desktops() {
-    let arguments = "--system raft --system unreplicated --load open:500,open:1000 --durability memory --keys 100 \
+    let arguments = "--system raft --system unreplicated --load open:500,open:750,open:1000 --durability memory --keys 100 \
                      --warmup 200ms --measure 500ms --repeats 2";
     expect_readable_page(
         arguments,
@@ -85,5 +87,5 @@ fn the_page_of_a_sweep_is_readable_on_phones_and_desktops() {
 #[ignore = "needs the browser chromium"]
 fn the_page_of_a_run_with_faults_is_readable_on_phones_and_desktops() {
     let arguments = "--system raft --system abd --load open:500 --keys 100 --warmup 200ms --measure 2s --faults pause-follower@500ms/200ms";
-    expect_readable_page(arguments, &["Effects of faults", "Throughput and latency over time"]);
+    expect_readable_page(arguments, &["Effects of faults", "All rows"]);
 }

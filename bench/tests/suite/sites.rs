@@ -43,9 +43,10 @@ fn predicted_writes_take_the_expected_time_at_every_site() {
 fn the_answer_names_the_best_site_for_the_leader() {
     let flags = format!("{LOAD} {FAR} --system raft --client-site all --leader-site all --cluster cloud");
     let printed = qlab_in(temp_dir().path(), &format!("predict {flags}")).exits(0).stdout;
-    let first = printed.lines().next().unwrap();
+    let words = printed.replace('\n', " ");
     assert!(
-        first.contains("The leader of raft is best at virginia for the mean") && printed.lines().count() < 40,
+        words.contains("The leader of raft is best at virginia for the mean")
+            && printed.lines().count() <= 25,
         "{printed}"
     );
 }

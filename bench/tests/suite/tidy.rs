@@ -77,9 +77,9 @@ const NAMES_AS_DATA: &[(&str, &str, &str)] = &[
     (
         "bench/report/src/analysis/floors.rs",
         "unreplicated maelstrom maelstrom-floor",
-        "stored rows of floors differ from others only by name",
+        "stored rows of baselines differ from others only by name",
     ),
-    ("bench/report/src/book/partitions.rs", "raft multi-paxos pbft", "a table of published figures"),
+    ("bench/report/src/book/partitions.rs", "raft multi-paxos pbft", "a table of published numbers"),
     (
         "bench/report/src/charts.rs",
         "unreplicated raft multi-paxos paxos caspaxos pbft abd dynamo gossip etcd epaxos jolteon",
@@ -88,7 +88,7 @@ const NAMES_AS_DATA: &[(&str, &str, &str)] = &[
     ("bench/report/src/format/manifest/versions.rs", "etcd", "formats 1 to 3 have a field for its version"),
     ("bench/report/src/format/metrics.rs", "gossip clock", "keys in the JSON of a row"),
     ("bench/report/src/book/ladder.rs", "raft pbft", "the rows of the table of layers"),
-    ("bench/report/src/tables/side_by_side.rs", "raft", "the base of the ratios in the first table"),
+    ("bench/report/src/analysis/configurations.rs", "raft", "the base of the ratios in the short table"),
     ("bench/src/plan.rs", "gossip clock", "names of plans"),
     ("bench/src/plan/draft/earlier_plans.rs", "gossip clock", "plans of the first release"),
     ("bench/src/plan/earlier.rs", "paxos abd dynamo", "options of earlier releases"),

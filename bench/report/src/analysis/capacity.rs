@@ -424,7 +424,7 @@ mod tests {
         assert_eq!(capacities(&[at(500.0, 3), interrupted])[0].interval(), "≥ 500", "interrupted");
         let late = Cell { reasons: vec![Reason::LateSend], ..at(1_000.0, 30) };
         let cells = [at(500.0, 3), at(1_000.0, 30), late];
-        assert_eq!(capacities(&cells)[0].interval(), "≥ 500", "the host machine was late");
+        assert_eq!(capacities(&cells)[0].interval(), "≥ 500", "the host was late");
         let layout = layout(&cells).unwrap();
         assert_eq!(layout.rows[0][4].value, "p99 30 ms, sent late");
         assert!(layout.caption.contains("sent late: "), "{}", layout.caption);

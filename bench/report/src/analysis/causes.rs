@@ -41,7 +41,7 @@ pub(crate) fn causes(mut rounds: Vec<&Cell>) -> Option<(&Cell, String)> {
     let rest = if first < 60.0 { format!(", {second:.0} % {what_else}") } else { String::new() };
     let is_withheld = |share: &f64| ranked[0].0 == Cause::Processor && *share >= STOLEN_SHARE_MIN;
     let stolen = cell.interference.stolen_share.filter(is_withheld);
-    let stolen = stolen.map(|share| format!("; the hypervisor withheld {:.0} % of the time", 100.0 * share));
+    let stolen = stolen.map(|share| format!("; CPU steal was {:.0} %", 100.0 * share));
     let words = format!("{first:.0} % of it {what}{rest}{}", stolen.unwrap_or_default());
     (p99 >= FAR_ABOVE * p50 && !cell.is_closed_loop()).then_some((cell, words))
 }

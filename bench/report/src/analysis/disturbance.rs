@@ -59,7 +59,7 @@ impl fmt::Display for Disturbance {
         let Self { periods, disturbed, is_unwatched } = self;
         let answer = if self.rejects() { "rejected" } else { "accepted" };
         match periods {
-            0 if *is_unwatched => write!(f, "{answer}, because no row has a record of its host machine"),
+            0 if *is_unwatched => write!(f, "{answer}, because no row has a record of its host"),
             0 => write!(f, "{answer}, because it ran in virtual time"),
             _ => write!(f, "{answer}, with {disturbed} of {periods} cycles and windows disturbed"),
         }

@@ -90,7 +90,7 @@ impl FromStr for Objective {
     fn from_str(text: &str) -> Result<Self, String> {
         read(&text.to_lowercase()).map_err(|reason| {
             format!(
-                "invalid objective {text:?}: {reason}; write a quantile and a time, such as p99=10ms or p99.9=500us; \
+                "invalid SLO {text:?}: {reason}; write a quantile and a time, such as p99=10ms or p99.9=500us; \
                  p99=10ms+visible=200ms also bounds the time until a write is visible"
             )
         })

@@ -6,7 +6,7 @@ use crate::Cell;
 use crate::format::{
     cell::{OBJECTIVE, UNKNOWN_DURABILITY},
     metrics::{self, Metric},
-    numbers::{bytes, count},
+    numbers::{as_typed, count},
 };
 
 /// How the load of some rows differs from that of the others.
@@ -24,7 +24,9 @@ pub(crate) struct Parameter {
 const PARAMETERS: &[Parameter] = &[
     Parameter {
         metric: metrics::VALUE_BYTES,
-        read: |cell, _| (cell.value_bytes > 0).then(|| bytes(cell.value_bytes as f64)),
+        read: |cell, _| {
+            (cell.value_bytes > 0).then(|| as_typed(metrics::VALUE_BYTES.id, &cell.value_bytes.to_string()))
+        },
         caption: |it| format!("values of {it}"),
     },
     Parameter {

@@ -49,7 +49,7 @@ impl Quantity {
     pub(crate) fn of_metric(metric: Metric) -> Self {
         let place =
             LIST.iter().position(|it| it.metric.id == metric.id && it.metric.path().eq(metric.path()));
-        Self { place: place.expect("tables show only listed figures"), part: None }
+        Self { place: place.expect("tables show only listed metrics"), part: None }
     }
 
     /// The figures of a table of these rows.

@@ -234,7 +234,7 @@ impl Pair {
             } else if is_test {
                 let Figure { system, cell, .. } = figure;
                 pair.gap.get_or_insert_with(|| {
-                    format!("{system} in {cell}: another kind of host machine, and no floor")
+                    format!("{system} in {cell}: another kind of host, and no baseline")
                 });
             }
         }

@@ -209,7 +209,7 @@ impl Document<'_> {
             ["overload"] => captioned(capacity::overloads(cells)),
             ["ladder", cell] => (
                 ladder::layout(&run.manifest, cells, cell)?,
-                Figures::Named { name: "figure of a system".to_owned(), statistic: "median" },
+                Figures::Named { name: "metric of a system".to_owned(), statistic: "median" },
             ),
             ["table"] => medians(figures::all(cells, Extent::Book).layout),
             ["rows"] => medians(Layout::of(cells)),
@@ -264,7 +264,7 @@ impl Document<'_> {
         let runs = &self.found.runs;
         Table::of(runs)
             .titled("plan", |it| word(format!("[`{}`]({})", it.manifest.plan, self.link_to(it, PLAN_FILE))))
-            .titled("host machine and code", |it| word(it.manifest.conditions(Machine::processors)))
+            .titled("host and code", |it| word(it.manifest.conditions(Machine::processors)))
             .titled("minutes", |Run { manifest, .. }| {
                 let seconds = manifest.finished.duration_since(manifest.started).as_secs_f64();
                 number(format!("{:.0}", (seconds / 60.0).ceil()))

@@ -52,20 +52,18 @@ impl Figures {
         let ranges = if has_ranges { ", above their range" } else { "" };
         let rounds = rounds(cells);
         let said = match self {
-            Self::Medians => format!("Each figure {is} the median of {rounds}{ranges}"),
+            Self::Medians => format!("Each metric {is} the median of {rounds}{ranges}"),
             Self::MediansWithRatios => {
-                format!(
-                    "Each figure {is} the median of {rounds}, and each ratio stands above its interval of 95 %"
-                )
+                format!("Each metric {is} the median of {rounds}, and each ratio stands above its 95% CI")
             }
             Self::Named { name, statistic } => {
                 format!("Each {name} {is} the {statistic} of {rounds}{ranges}")
             }
             Self::Ratios { base, has_intervals: false } => {
-                format!("Each figure {is} the median ratio to `{base}` in {rounds}{ranges}")
+                format!("Each metric {is} the median ratio to `{base}` in {rounds}{ranges}")
             }
             Self::Ratios { base, has_intervals: true } => format!(
-                "Each figure {is} the ratio to `{base}` in {rounds}, above its interval of 95 %, and has an asterisk if that excludes 1"
+                "Each metric {is} the ratio to `{base}` in {rounds}, above its 95% CI, and has an asterisk if that excludes 1"
             ),
             Self::Capacities => {
                 let found = capacities(cells);
@@ -119,7 +117,7 @@ pub(super) fn verdicts(cells: &[Cell]) -> String {
     let has_controls = cells.iter().any(|cell| cell.expected.is_some());
     match (cells.iter().filter(|cell| !cell.is_as_expected()).count(), cells.len()) {
         (0, all) if has_controls => format!("all {all} verdicts are as expected"),
-        (0, all) => format!("all {all} verdicts hold"),
+        (0, all) => format!("all {all} measurements passed their consistency check"),
         (wrong, all) => format!("**only {} of {all} verdicts are as expected**", all - wrong),
     }
 }
@@ -166,7 +164,7 @@ mod tests {
         let cells = [cell(), Cell { load: "open:10".into(), keys: 8, ..cell() }];
         assert_eq!(
             source(&cells[..1], "x"),
-            "[The run](x) has the load `closed:64`, values of 256 B, 0 % reads, 10k keys and 4 connections, and all 1 verdicts hold."
+            "[The run](x) has the load `closed:64`, values of 256 B, 0 % reads, 10k keys and 4 connections, and all 1 measurements passed their consistency check."
         );
         assert!(
             source(&cells, "x")

@@ -25,7 +25,7 @@ pub(super) const KINDS: [(&str, &str); 11] = [
     ("regions", "latency by site of the clients"),
     ("effects", "effect of each setting"),
     ("load", "latency over offered load"),
-    ("cost", "processor time by role"),
+    ("cost", "CPU time by role"),
     ("throughput", "throughput of each system"),
     ("errors", "errors of clocks within their bounds"),
 ];

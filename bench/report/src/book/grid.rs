@@ -15,7 +15,7 @@ use crate::tables::{
 pub(super) fn layout(cells: &[Cell], parameter: &str, figure: &str) -> Result<(Layout, Figures), String> {
     let quantity = ["", "/op", " p99"].iter().find_map(|end| Quantity::named(&format!("{figure}{end}")));
     let quantity = quantity
-        .ok_or_else(|| format!("unknown figure {figure:?}; choose one that --slo takes, such as p99"))?;
+        .ok_or_else(|| format!("unknown metric {figure:?}; choose one that --slo takes, such as p99"))?;
     let fixed = Line::fixed(cells);
     let has_cells = cells.iter().any(|cell| cell.place().cell != cells[0].place().cell);
     let mut lines: BTreeMap<String, BTreeMap<String, &Line<'_>>> = BTreeMap::new();

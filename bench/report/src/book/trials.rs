@@ -54,7 +54,7 @@ pub(super) fn layout(kinds: &Kinds) -> Layout {
     for (at, answer) in ANSWERS.into_iter().enumerate() {
         table = table.titled(answer, |(_, trials)| number(answers(trials)[at].to_string()));
     }
-    let caption = "Each row counts its trials by their answer. The change of the processor time and the noise are medians, above their range.";
+    let caption = "Each row counts its trials by their answer. The change of the CPU time and the noise are medians, above their range.";
     table
         .column(CHANGE, |(_, trials)| figure(trials, |it| it.change_percent))
         .column(NOISE, |(_, trials)| figure(trials, |it| it.noise_percent))

@@ -1,5 +1,7 @@
 //! All charts of a run, in the order of its page.
 
+use std::collections::BTreeSet;
+
 use super::{
     closed, cost, course, effects, load, memory, operations, recovery, regions, sheet::Sheet, spectrum,
     spread, stages, staleness, sweep, totals,
@@ -7,10 +9,13 @@ use super::{
 use crate::Cell;
 use crate::analysis::{bases::common_rate, causes, ratios::Metric};
 use crate::format::records::Records;
-use crate::tables::ratio_table;
+use crate::tables::{ratio_table, short};
 
 /// Most rows whose latency is divided into stages. Beyond it, only those of one cell are shown.
 const EXPLAINED_ROWS_MAX: usize = 16;
+/// The shortest window without faults, and the fewest rates, that a page draws.
+const WINDOW_MS_MIN: u64 = 2_000;
+const RATES_MIN: usize = 3;
 
 /// One chart.
 pub(crate) struct Drawn {
@@ -21,20 +26,37 @@ pub(crate) struct Drawn {
     pub(crate) svg: String,
 }
 
-/// The heading of the charts of ratios, and of the stages of requests.
+/// The headings that a page knows.
 pub(crate) const RATIOS: &str = "Comparison";
 pub(crate) const STAGES: &str = "Where the time went";
+
+pub(crate) const OVER_TIME: &str = "Throughput and latency over time";
+pub(crate) const COST: &str = "Cost of an operation";
+const SLOWEST: &str = "The slowest request over time";
+const OVER_LOAD: [(&str, &str, Metric); 3] = [
+    ("p50-over-load", "Median latency over load", Metric::P50),
+    ("p99-over-load", "99th percentile over load", Metric::P99),
+    ("p999-over-load", "99.9th percentile over load", Metric::P999),
+];
+
+/// Whether a chart shows more than its table. An export also has the others.
+pub(crate) fn has_enough_points(chart: &Drawn, cells: &[Cell]) -> bool {
+    if [OVER_TIME, SLOWEST].contains(&chart.heading) {
+        cells.iter().any(|cell| cell.measure_ms >= WINDOW_MS_MIN) || short::has_faults(cells)
+    } else if OVER_LOAD.iter().any(|(_, heading, _)| *heading == chart.heading) {
+        let open = cells.iter().filter(|cell| !cell.is_closed_loop());
+        BTreeSet::from_iter(open.map(|cell| &cell.load)).len() >= RATES_MIN
+    } else {
+        true
+    }
+}
 
 pub(crate) fn draw(cells: &[Cell], records: &Records, sheet: Sheet<'_>) -> Vec<Drawn> {
     let (Records { latencies, slices, courses, samples, memory }, mut all) = (records, Vec::new());
     let mut add = |name: &str, heading, svg: Option<String>| {
         all.extend(svg.map(|svg| Drawn { name: name.to_owned(), heading, svg }));
     };
-    for (name, heading, quantile) in [
-        ("p50-over-load", "Median latency over load", Metric::P50),
-        ("p99-over-load", "99th percentile over load", Metric::P99),
-        ("p999-over-load", "99.9th percentile over load", Metric::P999),
-    ] {
+    for (name, heading, quantile) in OVER_LOAD {
         add(name, heading, load::chart(cells, latencies, quantile).draw(sheet));
     }
     add(
@@ -56,7 +78,7 @@ pub(crate) fn draw(cells: &[Cell], records: &Records, sheet: Sheet<'_>) -> Vec<D
     add("stale-reads", "Stale reads", staleness::chart(cells).draw(sheet));
     add("gossip-rounds", "Rounds over the number of nodes", spread::chart(cells).draw(sheet));
     for (cell, chart) in recovery::charts(cells, slices) {
-        add(&format!("over-time-{cell}"), "Throughput and latency over time", chart.draw(sheet));
+        add(&format!("over-time-{cell}"), OVER_TIME, chart.draw(sheet));
     }
     add("memory", "Memory over time", memory::chart(cells, memory).draw(sheet));
     add("operations", "Operations over time", operations::chart(cells, samples).draw(sheet));
@@ -65,9 +87,9 @@ pub(crate) fn draw(cells: &[Cell], records: &Records, sheet: Sheet<'_>) -> Vec<D
         add("percentiles", "Latency over percentiles", spectrum::chart(cell, latencies).draw(sheet));
     }
     add("stages", STAGES, stages::draw_on(sheet, &explained));
-    add("slowest-request", "The slowest request over time", course::chart(&explained, courses).draw(sheet));
+    add("slowest-request", SLOWEST, course::chart(&explained, courses).draw(sheet));
     if let Some(cell) = rate.or(cells.first().map(|cell| &cell.cell[..])) {
-        add("cost", "Cost of an operation", cost::draw_on(sheet, cell, cells));
+        add("cost", COST, cost::draw_on(sheet, cell, cells));
     }
     all
 }

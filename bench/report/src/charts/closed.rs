@@ -20,7 +20,7 @@ pub(super) fn chart(cells: &[Cell]) -> Chart {
         (!latencies.is_empty()).then_some((latencies, y))
     };
     let Some(median) = plot("p50, closed loop", |cell| cell.response_ns.p50) else { return Chart::default() };
-    let x = Axis::from_zero("operations answered per second", count, lines::xs(&median.0));
+    let x = Axis::from_zero("operations per second", count, lines::xs(&median.0));
     let plots =
         Vec::from_iter([median].into_iter().chain(plot("p99, closed loop", |cell| cell.response_ns.p99)));
     let chart = lines::chart(&plots, &x, None);

@@ -12,7 +12,7 @@ use crate::tables::ratio_table::RatioTable;
 const MARGIN: i32 = 8;
 /// Room beside each panel.
 const GAP: i32 = 14;
-const KEY: &str = "dark: the interval of 95 % excludes 1; hollow: a round is not VALID, or its verdict does not hold; arrow: the interval is cut";
+const KEY: &str = "dark: the 95% CI excludes 1; hollow: a round is not VALID, or it failed the consistency check; arrow: the interval is cut";
 const UNCERTAIN: Colour = Colour(185, 185, 185);
 
 /// The chart of a comparison, as SVG; `None` if no ratio has an interval.

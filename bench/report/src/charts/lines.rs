@@ -181,7 +181,7 @@ fn key(lines: &[Line<'_>], is_divided: bool) -> String {
             false => "mark and bar: median and range",
         }),
         has(|it| it == Doubt::Suspect).then_some("hollow: a round is suspect"),
-        has(|it| !it.is_result()).then_some("cross: a round is INVALID, or its verdict does not hold"),
+        has(|it| !it.is_result()).then_some("cross: a round is INVALID, or it failed the consistency check"),
         lines.iter().any(|line| line.marked.is_some()).then_some("large mark: capacity"),
         is_divided.then_some("grey: the other lines"),
     ];

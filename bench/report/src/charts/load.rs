@@ -50,7 +50,7 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
         "99th percentile of the response time, by the number of operations offered per second: the median of all {noun}s at that rate"
     );
     if lines.iter().any(|line| line.points.iter().any(|point| pass(line, point).is_some())) {
-        caption += &format!("; in a search, one {noun} within the objective passes a rate");
+        caption += &format!("; in a search, one {noun} within the SLO passes a rate");
     }
     if points().any(|point| point.doubt == Doubt::Suspect) {
         caption += "; ?: a round is suspect";

@@ -64,11 +64,11 @@ struct Point {
 type Quantile = (&'static str, fn(&Point) -> Option<f64>);
 
 impl Figure<'_> {
-    /// The quantile in the lower part: p99 if at least half of the points have one, otherwise p50.
+    /// The quantile in the lower part: p99 if 90 % of the points with a p50 have one, otherwise p50.
     fn quantile(&self) -> Quantile {
         let points = || self.series.values().flatten();
         let with_p99 = points().filter(|point| point.p99_ms.is_some()).count();
-        if 2 * with_p99 >= points().count() {
+        if 10 * with_p99 >= 9 * points().filter(|point| point.p50_ms.is_some()).count() {
             ("p99", |point| point.p99_ms)
         } else {
             ("p50", |point| point.p50_ms)

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{ChartError, axis::Axis, lines, plot::Chart};
 use crate::analysis::{objective::Objective, ratios::Metric};
-use crate::format::numbers::{count, nanoseconds};
+use crate::format::numbers::{as_typed, count, nanoseconds};
 use crate::{Cell, Verdict};
 
-/// A parameter gets a logarithmic axis if its values are further apart than this factor.
+/// An axis is logarithmic if its values are further apart than this factor.
 const LINEAR_SPAN_MAX: f64 = 8.0;
 
 /// The chart of the first parameter with several numbers, as SVG; `None` if there is none.
@@ -36,7 +36,11 @@ pub(super) fn charts(cells: &[Cell]) -> Vec<(String, Chart)> {
                 Axis::linear(&parameter, count, least - (most - least) / 25.0..most + (most - least) / 25.0)
             }
         };
-        let chart = chart(&cells, &parameter, &x.labelled_at(values.into_iter()))?;
+        let label = |value: f64| match parameter.contains("bytes") {
+            true => (value, as_typed(&parameter, &value.to_string())),
+            false => (value, count(value)),
+        };
+        let chart = chart(&cells, &parameter, &x.labelled(values.into_iter().map(label).collect()))?;
         Some((parameter, chart))
     };
     values.into_iter().filter_map(of_parameter).collect()
@@ -49,7 +53,11 @@ fn chart(cells: &[Cell], parameter: &str, x: &Axis) -> Option<Chart> {
     };
     let plot = |title: &str, form, figure: &dyn Fn(&Cell) -> Option<f64>| {
         let lines = lines::lines(cells, place, figure);
-        let y = Axis::logarithmic(title, form, lines::ys(&lines));
+        let (least, most) = lines::ys(&lines).fold((f64::MAX, 0.0), |(a, b), y| (y.min(a), y.max(b)));
+        let y = match most > LINEAR_SPAN_MAX * least {
+            true => Axis::logarithmic(title, form, lines::ys(&lines)),
+            false => Axis::from_zero(title, form, lines::ys(&lines)),
+        };
         (!lines.is_empty()).then_some((lines, y))
     };
     let first = match cells.iter().any(|cell| cell.is_closed_loop() && place(cell).is_some()) {

@@ -121,7 +121,7 @@ impl Hardware<'_> {
         if self.key() == earlier.key() {
             return self.changed_path(earlier).map(|path| format!("another cluster: {path}"));
         }
-        let noun = if self.network.or(earlier.network).is_some() { "cluster" } else { "host machine" };
+        let noun = if self.network.or(earlier.network).is_some() { "cluster" } else { "host" };
         Some(format!("another {noun}: {} instead of {}", self.in_words(), earlier.in_words()))
     }
 

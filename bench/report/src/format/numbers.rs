@@ -28,6 +28,17 @@ pub fn bytes(value: f64) -> String {
     scaled(value, &BYTES)
 }
 
+/// The value of a plan's parameter as people type it: a whole number of KiB or MiB has that unit.
+pub(crate) fn as_typed(parameter: &str, value: &str) -> String {
+    let size = value.parse::<u64>().ok().filter(|size| *size > 0 && parameter.contains("bytes"));
+    match size {
+        Some(size) if size.is_multiple_of(1 << 20) => format!("{} MiB", size >> 20),
+        Some(size) if size.is_multiple_of(1 << 10) => format!("{} KiB", size >> 10),
+        Some(size) => format!("{size} B"),
+        None => value.to_owned(),
+    }
+}
+
 /// A ratio: `0.45×`, `2.10×`, `18.3×`.
 pub fn ratio(value: f64) -> String {
     if value < 9.995 { format!("{value:.2}×") } else { three_digits(value) + "×" }

@@ -28,7 +28,7 @@ impl Origin {
 
     /// What the systems ran on.
     pub(crate) fn hardware(&self) -> &'static str {
-        self.cluster().map_or("host machine", |_| "cluster")
+        self.cluster().map_or("host", |_| "cluster")
     }
 
     /// `measured`, or `predicted on cluster lan`, on one line.

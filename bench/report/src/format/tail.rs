@@ -81,7 +81,7 @@ impl Cause {
     pub const ALL: [(Self, &'static str); 7] = [
         (Self::Disk, "in journal syncs"),
         (Self::Network, "in the network"),
-        (Self::Processor, "waiting for a processor or computing"),
+        (Self::Processor, "waiting for a CPU or computing"),
         (Self::Snapshot, "in snapshots"),
         (Self::Election, "in elections"),
         (Self::Retry, "waiting to be sent again"),

@@ -49,10 +49,10 @@ impl Noise {
     /// In the order of their declaration, each with its words in a sentence.
     pub(crate) const ALL: [(Self, &str); 5] = [
         (Self::Programs, "other programs"),
-        (Self::Hypervisor, "the hypervisor"),
+        (Self::Hypervisor, "CPU steal"),
         (Self::Disk, "a slow disk"),
         (Self::Suspension, "a suspension of qlab"),
-        (Self::Quota, "a quota of processor time"),
+        (Self::Quota, "a quota of CPU time"),
     ];
 }
 

@@ -8,7 +8,7 @@ use std::{
 
 use qlab_input::text::Escaped;
 
-use crate::analysis::{capacity::verdicts_in_words, causes};
+use crate::analysis::{capacity::verdicts_in_words, causes, sites::Sited};
 use crate::format::{
     cell::doubts,
     files,
@@ -18,31 +18,39 @@ use crate::format::{
     run_dir::{self, at},
 };
 use crate::tables::{
-    answer,
     builder::{Extent, MetricTable},
     capacity, counters, fault_table, figures, groups, joined,
     layout::{Entry, Layout, on_one_line},
     notes::disturbances,
     ratio_table::{self, RatioTable},
-    server, sites, usage, what_if,
+    server, short, sites, usage, what_if,
 };
 use crate::{
-    Run, RunError, Status,
-    charts::{ChartError, catalogue, sheet::Sheet},
+    Cell, Run, RunError, Status,
+    charts::{
+        ChartError,
+        catalogue::{self, Drawn},
+        overview,
+        sheet::Sheet,
+    },
 };
 
 /// File name of the page in a run's folder. It is derived from the other files, so it is neither hashed nor published.
 pub const PAGE_FILE: &str = run_dir::PAGE_FILE;
 
+/// Most charts of one kind that are not folded.
+const UNFOLDED_MAX: usize = 2;
+
 const STYLE: &str = "\
 :root{color-scheme:light dark;--ink:#1b1f24;--paper:#fff;--faint:#d0d7de;--quiet:#57606a}
 @media(prefers-color-scheme:dark){:root{--ink:#e6edf3;--paper:#0d1117;--faint:#30363d;--quiet:#8b949e}svg{filter:invert(1) hue-rotate(180deg) brightness(1.1)}}
-body{margin:2rem auto;max-width:66rem;padding:0 1rem;font:15px/1.5 system-ui,sans-serif;color:var(--ink);background:var(--paper)}
+body{margin:1rem auto;max-width:66rem;padding:0 1rem;font:15px/1.5 system-ui,sans-serif;color:var(--ink);background:var(--paper)}
 h1,h2{line-height:1.2}h1,p{overflow-wrap:anywhere}h2{margin-top:2.5rem}svg{display:block;width:100%;min-width:40rem;height:auto}
-.answer{font-size:1.2rem}.wide{overflow-x:auto}table{border-collapse:collapse;font-variant-numeric:tabular-nums}
-td,th{padding:.25rem .8rem .25rem 0;text-align:left;vertical-align:top;border-bottom:1px solid var(--faint)}
+.answer{font-size:1.1rem}.wide{overflow-x:auto}table{border-collapse:collapse;font-variant-numeric:tabular-nums}
+td,th{padding:.15rem .8rem .15rem 0;text-align:left;vertical-align:top;border-bottom:1px solid var(--faint)}
 .number{text-align:right;white-space:nowrap}small,.quiet{color:var(--quiet)}td small{display:block}
 pre{overflow-x:auto;padding:.6rem;border:1px solid var(--faint);border-radius:6px}summary{cursor:pointer}
+h1{margin-bottom:.5rem}p{margin:.5rem 0}section{margin-top:1rem}details{margin:.4rem 0}summary h2{display:inline;font-size:1rem}
 ";
 
 /// Why a page could not be written.
@@ -102,7 +110,7 @@ fn subject(plan: &str, run: &Run) -> String {
     systems.into_iter().collect::<Vec<_>>().join(", ")
 }
 
-/// The answer, the tables behind it, the charts, all figures, and last the remarks.
+/// The answer, the short table and the main charts. All else is folded, with the remarks last.
 pub(crate) fn section(run: &Run) -> Result<String, PageError> {
     let (manifest, cells, records) = (&run.manifest, &run.cells, Records::read(run)?);
     let interruption = match manifest.status {
@@ -112,20 +120,23 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
     let mut text = format!(
         "<h1>{}</h1>\n<p class=\"answer\">{}</p>\n{interruption}",
         Escaped(&title(run)),
-        Escaped(&answer::sentence(cells))
+        Escaped(&short::conclusion(cells))
     );
-    text.extend(disturbances(cells).map(|it| paragraph(&it)));
     let origin = &Origin::of(cells);
-    let table = |layout: &Layout| table(layout, origin);
-    let joined = joined::layout(cells, &records.latencies);
-    for layout in
-        [what_if::layout(cells), groups::layout(cells, Extent::Whole), capacity::layout(cells), joined]
-            .iter()
-            .flatten()
-    {
-        text += &wide(&table(layout));
+    let (table, sheet) = (|layout: &Layout| table(layout, origin), Sheet::PAGE.of(origin));
+    text.extend(short::layout(cells, short::COLUMNS).map(|layout| wide(&html_table(&layout))));
+    text += &paragraph(&short::remarks(cells).join("\n"));
+    let mut charts = catalogue::draw(cells, &records, sheet);
+    charts.retain(|chart| catalogue::has_enough_points(chart, cells));
+    for svg in main_charts(cells, &mut charts, sheet) {
+        text += &format!("<section>{}</section>\n", wide(&svg));
     }
     let mut parts = vec![
+        ("Rows with their ranges", joined::layout(cells, &records.latencies).iter().map(table).collect()),
+        ("Capacities", capacity::layout(cells).iter().map(table).collect()),
+        ("Groups", groups::layout(cells, Extent::Whole).iter().map(table).collect()),
+        ("With a resource doubled", what_if::layout(cells).iter().map(table).collect()),
+        ("Median latency at each site", sites::side_by_side(&Sited::all(cells)).iter().map(table).collect()),
         ("Sites", sites::layouts(cells, false).iter().flatten().map(table).collect()),
         ("Use", usage::layout(cells).iter().map(table).collect()),
         (
@@ -138,9 +149,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         Some((_, known)) => *known += &content,
         None => parts.push((heading, content)),
     };
-    catalogue::draw(cells, &records, Sheet::PAGE.of(origin))
-        .into_iter()
-        .for_each(|chart| add(chart.heading, chart.svg));
+    charts.into_iter().for_each(|chart| add(chart.heading, chart.svg));
     add(catalogue::STAGES, paragraph(&causes::sentences(&catalogue::explained(cells))));
     ratio_table::of_run(cells)
         .iter()
@@ -157,10 +166,33 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         let conditions = format!("{} {on} {}", manifest.run, crate::format::conditions::in_words(run)?);
         add(heading, format!("<pre>{}</pre>\n{}", Escaped(&manifest.command), paragraph(&conditions)));
     }
-    let remarks = [verdicts_in_words(cells), doubts(cells), manifest.remarks.join("\n")];
+    let noise = disturbances(cells).unwrap_or_default();
+    let remarks = [verdicts_in_words(cells), doubts(cells), noise, manifest.remarks.join("\n")];
     add("Remarks", remarks.iter().map(|text| paragraph(text)).collect());
     parts.retain(|(_, content)| !content.is_empty());
-    Ok(text + &parts.iter().map(|(heading, content)| part(heading, content)).collect::<String>())
+    Ok(text + &parts.iter().map(|(heading, content)| folded(heading, content)).collect::<String>())
+}
+
+/// The charts that are not folded. Those among `charts` are taken out.
+fn main_charts(cells: &[Cell], charts: &mut Vec<Drawn>, sheet: Sheet<'_>) -> Vec<String> {
+    let mut take = |heading: &str| {
+        let is_few = charts.iter().filter(|it| it.heading == heading).count() <= UNFOLDED_MAX;
+        Vec::from_iter(charts.extract_if(.., |it| is_few && it.heading == heading).map(|it| it.svg))
+    };
+    let plain = &short::plain(cells);
+    let mut main = Vec::new();
+    if short::has_faults(plain) {
+        main.extend(take(catalogue::OVER_TIME));
+    } else {
+        main.extend(overview::ratios(sheet, plain));
+        main.extend(overview::latencies(sheet, plain));
+    }
+    main.extend(take(catalogue::COST));
+    main
+}
+
+fn folded(heading: &str, content: &str) -> String {
+    format!("<details><summary><h2>{}</h2></summary>\n{}</details>\n", Escaped(heading), wide(content))
 }
 
 /// A heading, and content that is HTML.
@@ -207,7 +239,10 @@ fn meaning_line(name: &str, meaning: &str) -> String {
 
 /// A layout as an HTML table.
 pub(crate) fn table(layout: &Layout, origin: &Origin) -> String {
-    let layout = layout.clone().labelled(origin);
+    html_table(&layout.clone().labelled(origin))
+}
+
+fn html_table(layout: &Layout) -> String {
     let headings: String =
         layout.headings.iter().map(|heading| format!("<th>{}", Escaped(&on_one_line(heading)))).collect();
     let entry = |entry: &Entry| {
@@ -237,13 +272,10 @@ mod tests {
         let (cells, slices) = fault_run();
         let (_results, run) = stored(&cells, &slices);
         let page = fs::read_to_string(write(&run.dir).unwrap()).unwrap();
-        assert_has(
-            &page,
-            &["Effects of faults", "Throughput and latency over time", "Cost of an operation", "All rows"],
-        );
-        let places =
-            ["class=\"answer\"", "<table>", "<svg", "<h2>Remarks"].map(|part| page.find(part).unwrap());
-        assert!(places.is_sorted() && page.rfind("<h2>") == Some(places[3]), "{places:?}");
+        assert_has(&page, &["Effects of faults", "operations/s", "time per operation", "All rows"]);
+        let places = ["class=\"answer\"", "<table>", "<svg", "<details>", "<h2>Remarks"]
+            .map(|part| page.find(part).unwrap());
+        assert!(places.is_sorted() && page.rfind("<h2>") == Some(places[4]), "{places:?}");
         assert!(!page.contains("<script") && !page.contains("src="), "{page}");
         assert_eq!(validate(&run.dir), [], "the page is not a file of the run");
     }

@@ -1,24 +1,29 @@
-//! A run for the terminal: its tables, fewer notes than rows, and the answer. The page has all notes.
+//! A run for the terminal: its short table, or all its tables with fewer notes than rows. The page has all notes.
 
-use crate::analysis::{capacity::verdicts_in_words, objective::Objective, sites::Sited};
+use crate::analysis::{capacity::verdicts_in_words, objective::Objective};
 use crate::tables::{
     answer,
     builder::Extent,
     capacity, counters, fault_table, groups,
     layout::Layout,
-    lost_sites,
     notes::{disturbances, notes, paragraph},
     ratio_table::{self, RatioTable},
-    server, side_by_side, sites,
-    table::render,
+    server, short, sites,
+    table::{render, upright},
     usage, what_if,
 };
-use crate::{Cell, charts::load, format::extras::Extras, format::origin::Origin};
+use crate::{Cell, charts::load, format::origin::Origin};
 
-/// With the path of the page, these make fewer than 40.
-const SCREEN_LINES: usize = 38;
-/// The rows that a table keeps, however narrow the terminal is.
-const ROWS_MIN: usize = 5;
+/// The short table, the conclusion and the remarks. They have at most 80 columns, also on a wider terminal and in a pipe.
+pub fn short(cells: &[Cell], terminal: Option<u16>) -> String {
+    let width = terminal.map_or(short::COLUMNS, |columns| columns.min(short::COLUMNS));
+    let mut text =
+        short::layout(cells, width).map(|layout| upright(&layout, width) + "\n").unwrap_or_default();
+    for sentence in [short::conclusion(cells)].into_iter().chain(short::remarks(cells)) {
+        text += &paragraph(&sentence, Some(width));
+    }
+    text
+}
 
 /// All tables, for a terminal of this width or for a pipe. A search for a capacity has dozens of rows: the page of the run shows them, and
 /// the terminal only those with an unexpected verdict. The same holds for rows with a doubled resource.
@@ -43,67 +48,6 @@ pub fn tables(all: &[Cell], width: Option<u16>) -> String {
         notes => notes,
     };
     text + &notes + &ending(all, width)
-}
-
-/// The answer, and then the tables that support it as far as they fit on a screen. `None` unless all rows have a fixed load from clients at
-/// several sites and the expected verdict, and either all lose sites or none has a fault.
-pub fn of_sites(cells: &[Cell], width: Option<u16>) -> Option<String> {
-    let suits = |cell: &Cell| {
-        let sites = Extras::of(cell).by_site;
-        let are_losses = sites.len() > 1 && sites[0].losses.len() == cell.faults.len();
-        let is_alike = cell.faults.is_empty() == cells[0].faults.is_empty();
-        are_losses
-            && is_alike
-            && what_if::is_plain(cell)
-            && Objective::of(cell).is_none()
-            && cell.is_as_expected()
-    };
-    let mut all = if cells.iter().all(suits) { Sited::all(cells) } else { Vec::new() };
-    let limit = |it: &Sited<'_>| {
-        Some((it.row.first.prediction()?.bottleneck.filter(|it| it.is_saturated)?.sentence, it.name.clone()))
-    };
-    let limits = Vec::from_iter(all.iter().filter_map(limit));
-    for it in &mut all {
-        let remark = it.row.doubt().remark();
-        it.name += &remark;
-        it.name_without_faults += &remark;
-    }
-    let limits = match &limits[..] {
-        [] => String::new(),
-        [(sentence, name)] => format!(" {name} is {sentence}."),
-        [(sentence, name), ..] => format!(" {} rows do not keep up; {name} is {sentence}.", limits.len()),
-    };
-    let last = format!("{}.{limits} More: qlab report RUN", verdicts_in_words(cells));
-    let (first, last) = (ending(cells, width), format!("\n{}", paragraph(&last, width)));
-    let table = |layout: &Layout| format!("\n{}", render(layout, width));
-    let lines =
-        |texts: &[&String]| texts.iter().chain([&&first, &&last]).map(|it| it.lines().count()).sum::<usize>();
-    let losses = lost_sites::worst(&all);
-    let medians = sites::side_by_side(&all).filter(|_| losses.is_none()).map(|it| table(&it));
-    let mut main = losses.or_else(|| (!all.is_empty()).then(|| sites::means(&all)))?;
-    let (rows, caption) = (main.rows.len(), main.caption.clone());
-    while main.rows.len() > ROWS_MIN && lines(&[&table(&main)]) > SCREEN_LINES {
-        main.rows.truncate((main.rows.len() - 1).min(SCREEN_LINES));
-        main.caption = format!("The first {} of {rows} rows. {caption}", main.rows.len());
-    }
-    let main = table(&main);
-    let medians = medians.filter(|medians| lines(&[&main, medians]) <= SCREEN_LINES).unwrap_or_default();
-    Some(format!("{first}{main}{medians}{last}"))
-}
-
-/// One short row for each system instead; `None` unless the run has a saturating load and a common rate.
-pub fn brief(cells: &[Cell], terminal: Option<u16>) -> Option<String> {
-    let origin = &Origin::of(cells);
-    let (layout, width) =
-        (side_by_side::layout(cells)?.labelled(origin), terminal.or(Some(side_by_side::COLUMNS)));
-    let used =
-        usage::narrow(cells).into_iter().map(|it| format!("\n{}", render(&it.labelled(origin), width)));
-    Some(
-        render(&layout, width)
-            + &String::from_iter(used)
-            + &notes(cells, layout.rows.len(), width)
-            + &ending(cells, width),
-    )
 }
 
 fn ending(cells: &[Cell], width: Option<u16>) -> String {

@@ -115,7 +115,7 @@ fn every_file_table_and_chart_of_a_prediction_names_its_cluster() {
     assert!(sentence(&run.cells).contains(LABEL));
     let at_rate = |system| cell_of(system, 1, 900.0).named("rate").offered(900.0);
     let both = ["raft", "pbft"].map(|system| [cell_of(system, 1, 5e3), at_rate(system)]).concat();
-    assert_eq!(brief(&all_predicted(both, "lan"), None).unwrap().matches(LABEL).count(), 4);
+    assert_eq!(short(&all_predicted(both, "lan"), None).replace('\n', " ").matches(LABEL).count(), 2);
     assert!(!tables(&sample_run(), None).contains("redicted"));
     let stored = [Stored {
         commit: String::new(),
@@ -210,7 +210,7 @@ fn a_comparison_pairs_the_rows_and_says_which_side_is_predicted() {
         );
         for text in [text(&compared, None, false), markdown(&compared, false), json.to_string()] {
             assert!(text.contains(&format!("Before: {words}; after: predicted on cluster lan")), "{text}");
-            assert!(!text.contains("host machine"), "{text}");
+            assert!(!text.contains("host"), "{text}");
         }
     }
 }

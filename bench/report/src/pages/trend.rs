@@ -154,7 +154,7 @@ impl<'a> Trend<'a> {
         let steps = self.courses.points.values().flatten().filter(|point| point.step.is_some());
         let last = steps.clone().map(|point| point.run).max();
         let steps = last.map(|last| {
-            format!("changes of figures: {}, the last in commit {}", steps.count(), self.commit(last))
+            format!("changes of metrics: {}, the last in commit {}", steps.count(), self.commit(last))
         });
         let mut stored = format!("{} has {} stored runs", self.plan, self.stored.len());
         if self.repeats > 0 {
@@ -171,7 +171,7 @@ impl<'a> Trend<'a> {
                 format!("{stored}, all of commit {}", self.commit(0))
             }
             None if self.courses.compared == 0 => format!("{stored}, but nothing was compared"),
-            None => format!("{stored}, and no figure is shown to have changed between two of them"),
+            None => format!("{stored}, and no metric is shown to have changed between two of them"),
         }
     }
 
@@ -185,7 +185,7 @@ impl<'a> Trend<'a> {
                 (system == floor_of(system), quantity.loss(drift.value) < 0.0, quantity.nature(), quantity)
             })?;
         Some(format!(
-            "figures that drifted: {}, such as {} of {system} in {cell} ({}{} from commit {} to {})",
+            "metrics that drifted: {}, such as {} of {system} in {cell} ({}{} from commit {} to {})",
             all.count(),
             quantity.name(),
             change(drift.value),
@@ -199,8 +199,8 @@ impl<'a> Trend<'a> {
     pub fn text(&self, width: Option<u16>, has_all: bool) -> String {
         let answer = paragraph(&self.answer(), width) + "\n";
         if !has_all {
-            let key = "The course has the medians of the runs, from 0. ! marks a change that the host machine does not explain. \
-                       --all shows every figure.";
+            let key = "The course has the medians of the runs, from 0. ! marks a change that the host does not explain. \
+                       --all shows every metric.";
             return answer
                 + &render(&self.by_system().labelled(&self.origin()), width)
                 + "\n"
@@ -213,7 +213,7 @@ impl<'a> Trend<'a> {
         let key = format!(
             "The course has the medians of the last {SHOWN_RUNS_MAX} runs, from 0, with a gap where parameters changed. Changes are the \
              last {SHOWN_CHANGES_MAX} that qlab compare shows, each with its commit, or a drift with its first and last commit. ! marks a change \
-             that the host machine does not explain; for speeds, it is that of the ratio to the floor."
+             that the host does not explain; for speeds, it is that of the ratio to the baseline."
         );
         answer
             + &String::from_iter(courses.chunk_by(|(a, _), (b, _)| a.0 == b.0).map(table))
@@ -270,7 +270,7 @@ impl<'a> Trend<'a> {
                 let changes = Vec::from_iter(points.iter().flat_map(|point| self.changes(point)));
                 word(changes[changes.len().saturating_sub(SHOWN_CHANGES_MAX)..].join(" "))
             })
-            .titled("host machine", |(_, machine, ..)| word(*machine))
+            .titled("host", |(_, machine, ..)| word(*machine))
             .only_if(self.machines.len() > 1)
             .layout(String::new())
     }
@@ -331,7 +331,7 @@ impl<'a> Trend<'a> {
         for of_cell in self.shown().chunk_by(|(a, _), (b, _)| a.0 == b.0) {
             let figures =
                 of_cell.iter().map(|((_, system, quantity), course)| self.figure(system, quantity, course));
-            let key = "large and hollow: a change, or the end of a drift; large and filled: one beyond the floor's; a gap: other parameters";
+            let key = "large and hollow: a change, or the end of a drift; large and filled: one beyond the baseline's; a gap: other parameters";
             let svg = Chart { figures: figures.collect(), key: key.to_owned() }
                 .draw(Sheet::PAGE.of(&self.origin()));
             text += &page::part(
@@ -464,7 +464,7 @@ mod tests {
         let shown = |row| trend.layout(&trend.shown()).row(row)[..6].join(" | ");
         assert_eq!(shown(0), "raft | throughput | 50 | 50 | ▅▅█▅ | c4:+100% c5:-50%!");
         assert_eq!(shown(1), "raft | throughput | 5 | 5 | █ | ");
-        assert_eq!(trend.answer(), "floor has 5 stored runs; changes of figures: 3, the last in commit c5.");
+        assert_eq!(trend.answer(), "floor has 5 stored runs; changes of metrics: 3, the last in commit c5.");
         let page = tempfile::NamedTempFile::new().unwrap();
         trend.write_page(page.path()).unwrap();
         assert_eq!(std::fs::read_to_string(page.path()).unwrap().matches(" r=\"6\"").count(), 3);
@@ -474,7 +474,7 @@ mod tests {
     fn small_steps_add_up_to_a_drift_also_after_a_gain_that_hides_them() {
         let creep = [100.0, 93.0, 87.0, 81.0, 75.0, 70.0].map(|per_s| ("a", 200.0, per_s));
         let json = Trend::of("floor", &stored(&creep), false).json();
-        let words = "figures that drifted: 1, such as throughput of raft in saturated (-30 % relative to its base from commit";
+        let words = "metrics that drifted: 1, such as throughput of raft in saturated (-30 % relative to its base from commit";
         assert_eq!(json["answer"], format!("floor has 6 stored runs; {words} c1 to c6)."));
         let drift = &json["figures"][0]["points"][5]["drift"];
         assert!(drift["since"] == "c1" && (drift["change"].as_f64().unwrap() + 0.3).abs() < 1e-9, "{drift}");
@@ -491,7 +491,7 @@ mod tests {
             answer(&Stored::in_order_of_code(runs))
         };
         let late_repeat = of_commits([50.0, 100.0, 50.0], ["m1", "m2", "m1"]);
-        assert!(late_repeat.ends_with("figures: 1, the last in commit m2."), "{late_repeat}");
+        assert!(late_repeat.ends_with("metrics: 1, the last in commit m2."), "{late_repeat}");
         assert!(
             of_commits([100.0, 50.0, 100.0], ["m1"; 3])
                 .ends_with("(repeats of a commit: 2), all of commit m1.")
@@ -501,7 +501,7 @@ mod tests {
         );
         assert!(
             of_commits([100.0, 50.0, 51.0], ["m1", "m2", "m2"])
-                .ends_with("figures: 1, the last in commit m2.")
+                .ends_with("metrics: 1, the last in commit m2.")
         );
     }
 
@@ -512,7 +512,7 @@ mod tests {
             run.measured = Some(commit.to_owned());
         }
         runs[2].run.cells.retain(|cell| cell.round == 1);
-        assert!(answer(&runs).contains("figures: 1, the last in commit m2"), "{}", answer(&runs));
+        assert!(answer(&runs).contains("metrics: 1, the last in commit m2"), "{}", answer(&runs));
     }
 
     #[test]
@@ -530,7 +530,7 @@ mod tests {
         let slower_node = stored(&[("a", 100.0, 50.0), ("b", 50.0, 5.0), ("a", 100.0, 10.0)]);
         assert_eq!(
             answer(&slower_node),
-            "floor has 3 stored runs; changes of figures: 1, the last in commit c2."
+            "floor has 3 stored runs; changes of metrics: 1, the last in commit c2."
         );
         let slower_host = stored(&[("a", 100.0, 50.0), ("b", 50.0, 25.0)]);
         assert!(answer(&slower_host).ends_with("changed between two of them."));
@@ -544,7 +544,7 @@ mod tests {
             let answer = answer(&runs);
             assert!(answer.contains("nothing was compared") && answer.contains(reason), "{answer}");
         };
-        check(|cells| cells.retain(|it| it.system != FLOOR), "another kind of host machine, and no floor");
+        check(|cells| cells.retain(|it| it.system != FLOOR), "another kind of host, and no baseline");
         check(|cells| cells.retain(|it| it.system == FLOOR), "only the first run has it");
         check(|cells| cells.retain(|it| it.round < 4), "needs 4 rounds");
         check(|cells| cells.iter_mut().for_each(|it| it.keys = 1), "keys changed");

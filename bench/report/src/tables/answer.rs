@@ -53,8 +53,8 @@ pub fn invalid_rows(cells: &[Cell]) -> Option<String> {
     let reasons = Vec::from_iter(first.reasons.iter().map(|reason| reason.name())).join(", ");
     let row = format!("{} in {} ({reasons})", first.system, first.cell);
     Some(match invalid.len() {
-        1 => format!("a row is INVALID, so its figures are no result: {row}"),
-        count => format!("{count} rows are INVALID, so their figures are no results; the first is {row}"),
+        1 => format!("a row is INVALID, so its numbers are no result: {row}"),
+        count => format!("{count} rows are INVALID, so their numbers are no result; the first is {row}"),
     })
 }
 
@@ -63,10 +63,10 @@ fn of_verdicts(cells: &[Cell]) -> Option<String> {
     let Cell { system, cell, verdict, expected, .. } = unexpected.clone().max_by_key(|cell| cell.verdict)?;
     let others = match unexpected.count() {
         1 => String::new(),
-        count => format!("; {count} {}s have no verdict that holds", Origin::of(cells).noun()),
+        count => format!("; {count} {}s did not pass their check", Origin::of(cells).noun()),
     };
     let consequence =
-        expected.map_or("so its figures are no result".to_owned(), |it| format!("but must be {}", it.name()));
+        expected.map_or("so its numbers are no result".to_owned(), |it| format!("but must be {}", it.name()));
     Some(format!("The verdict of {system} in {cell} is {}, {consequence}{others}", verdict.name()))
 }
 
@@ -84,12 +84,8 @@ fn of_capacities(cells: &[Cell]) -> Option<String> {
         Entry { value, detail, .. } if detail.is_empty() => value,
         Entry { value, detail, .. } => format!("{value} ({detail})"),
     };
-    let first = format!(
-        "With {}, {} has a capacity of {} operations per second",
-        objective.in_words(),
-        names[0],
-        rate(highest)
-    );
+    let first =
+        format!("With {}, {} has a capacity of {} ops/s", objective.in_words(), names[0], rate(highest));
     Some(if all.len() == 1 { first } else { format!("{first}, and {} of {}", names[1], rate(lowest)) })
 }
 
@@ -117,9 +113,7 @@ fn of_faults(cells: &[Cell]) -> Option<String> {
     let (ns, Cell { system, .. }, kind) = outages.into_iter().max_by_key(|(ns, ..)| *ns)?;
     // Any time that was cut off may be the longest.
     let time = if is_any_cut_off { "at least " } else { "" }.to_owned() + &nanoseconds(ns as f64);
-    Some(format!(
-        "Every verdict is as expected, and the longest time without an answer is {time}, of {system} under {kind}"
-    ))
+    Some(format!("The longest outage is {time}, of {system} under {kind}"))
 }
 
 /// Of the rows with clients at several sites, if they are all comparable.
@@ -163,12 +157,12 @@ fn of_loads(cells: &[Cell]) -> Option<String> {
         .filter(|_| compared.separates())
         .map(|it| if it < 10.0 { format!("{it:.2}") } else { count(it) });
     let text = match (is_closed, rows.len()) {
-        (true, 1) => format!("{name} answers {} operations per second", count(own.median)),
+        (true, 1) => format!("{name} completes {} ops/s", count(own.median)),
         (true, _) => {
             let beside = factor.map_or(format!(" and {other} {}", count(others.median)), |it| {
                 format!(", {it} times as many as {other}")
             });
-            format!("{name} answers {} operations per second{beside}", count(own.median))
+            format!("{name} completes {} ops/s{beside}", count(own.median))
         }
         (false, 1) => {
             let causes =
@@ -232,7 +226,7 @@ mod tests {
     #[test]
     fn a_fault_that_never_struck_is_named_instead_of_the_outages_of_others() {
         let (mut cells, _) = crate::testing::fault_run();
-        assert!(sentence(&cells).starts_with("Every verdict is as expected"));
+        assert!(sentence(&cells).starts_with("The longest outage is"));
         cells[1].faults[0].at_ns = None;
         assert!(sentence(&cells).starts_with("The fault kill-leader never struck"));
     }
@@ -242,13 +236,12 @@ mod tests {
         let mut cells = [("unreplicated", 9e4), ("gossip", 8e4), ("raft", 6e4), ("abd", 3e4), ("pbft", 2e4)]
             .map(|(system, per_s)| cell_of(system, 1, per_s));
         cells[1].freshness.promise = Some("eventual".into());
-        let expected =
-            "raft answers 60k operations per second and pbft 20k, in a single round, which ranks nothing.";
+        let expected = "raft completes 60k ops/s and pbft 20k, in a single round, which ranks nothing.";
         assert!(sentence(&cells).ends_with(expected), "{}", sentence(&cells));
         cells[3].verdict = Verdict::Violated;
         assert_eq!(
             sentence(&cells),
-            "The verdict of abd in saturated is VIOLATED, so its figures are no result."
+            "The verdict of abd in saturated is VIOLATED, so its numbers are no result."
         );
     }
 
@@ -260,7 +253,7 @@ mod tests {
                     cell_of(system, 1, per_s).named(format!("cell/replicas={replicas}"))
                 },
             );
-        assert!(sentence(&cells).contains("in cell/replicas=4, raft answers 60k"), "{}", sentence(&cells));
+        assert!(sentence(&cells).contains("in cell/replicas=4, raft completes 60k"), "{}", sentence(&cells));
     }
 
     #[test]
@@ -280,7 +273,7 @@ mod tests {
     #[test]
     fn a_search_is_answered_by_its_capacity_and_a_fault_by_its_outage() {
         let search = sentence(&[searched(1_000.0, 1), searched(2_000.0, 90)]);
-        assert!(search.ends_with("raft has a capacity of 1k–2k operations per second."), "{search}");
+        assert!(search.ends_with("raft has a capacity of 1k–2k ops/s."), "{search}");
         let recovered = sentence(&fault_run().0[..2]);
         assert!(recovered.ends_with("is 231 ms, of raft under kill-leader."), "{recovered}");
     }
@@ -301,7 +294,7 @@ mod tests {
         let said = invalid_rows(&[cell_of("abd", 1, 1.0), invalid(cell_of("raft", 1, 1.0))]);
         assert_eq!(
             said.unwrap(),
-            "a row is INVALID, so its figures are no result: raft in saturated (ERRORS)"
+            "a row is INVALID, so its numbers are no result: raft in saturated (ERRORS)"
         );
         assert_eq!(invalid_rows(&[invalid(searched(2_000.0, 90))]), None);
     }

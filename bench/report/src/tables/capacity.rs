@@ -74,13 +74,13 @@ pub(crate) fn table(cells: &[Cell], with_estimates: bool) -> Option<Layout> {
     let obstacles = capacities.iter().flat_map(|capacity| &capacity.searches).map(|search| search.obstacle);
     let is_host_late = obstacles.into_iter().any(|obstacle| obstacle == Some(Obstacle::HostMachine));
     let late = format!(
-        ". sent late: the {} delayed the load generator too, so it cannot show whether the system keeps this objective at higher rates (≥)",
+        ". sent late: the {} delayed the load generator too, so it cannot show whether the system keeps this SLO at higher rates (≥)",
         Origin::of(cells).hardware()
     );
     let caption = format!(
         "{}. at it: at the highest rate that passed. beyond it: at the end of the same search. overload, drained after: from the first round, in which clients offer \
              1.5 times its capacity for two seconds; the throughput meanwhile relative to that capacity, and the time until the backlog \
-             was answered or given up.{estimates} Load: {}{}",
+             was answered or timed out.{estimates} Load: {}{}",
         if has_intervals { estimated_definition(&capacities) } else { definition(&capacities) },
         shared_parameters(cells),
         if is_host_late { &late } else { "" }
@@ -134,7 +134,7 @@ fn estimated_definition(capacities: &[Capacity<'_>]) -> String {
         false => "; where a search has found no limit of the system, the median and the range of the rounds",
     };
     format!(
-        "capacity: the rate up to which most windows had {}, in {rounds} rounds, with its 95 % confidence interval{others}",
+        "capacity: the rate up to which most windows had {}, in {rounds} rounds, with its 95% CI{others}",
         demands(capacities)
     )
 }
@@ -145,7 +145,7 @@ pub(crate) fn demands(capacities: &[Capacity<'_>]) -> String {
         [first, others @ ..] if others.iter().all(|it| it.objective == first.objective) => {
             first.objective.in_words()
         }
-        _ => "a latency within the objective".to_owned(),
+        _ => "a latency within the SLO".to_owned(),
     };
     if let Some(eventual) = capacities.iter().find(|capacity| capacity.has_visibility()) {
         objective += &format!(" and visible p99 ≤ {}", nanoseconds(eventual.objective.visible_ns() as f64));
@@ -190,7 +190,7 @@ impl Capacity<'_> {
         pass.or(*fail).is_some_and(|cell| cell.freshness.promise.is_some() && cell.visible_ns.count > 0)
     }
 
-    fn figure(&self, quantity: &Quantity) -> Entry {
+    pub(super) fn figure(&self, quantity: &Quantity) -> Entry {
         bare(quantity, &Round::of_capacity(self))
     }
 
@@ -198,7 +198,7 @@ impl Capacity<'_> {
         Quantity::of_metric(INTERPOLATED).joined(&Round::of_capacity(self))
     }
 
-    fn beyond(&self) -> Option<String> {
+    pub(super) fn beyond(&self) -> Option<String> {
         Some(self.median().obstacle?.in_words(self.first_failed()?, self.objective))
     }
 
@@ -233,7 +233,7 @@ impl Obstacle {
             Self::Goodput => {
                 let share = cell.throughput_per_s.unwrap_or(0.0) / cell.offered_per_s.unwrap_or(1.0);
                 if share < GOODPUT_MIN {
-                    format!("{:.0} % answered", 100.0 * share)
+                    format!("{:.0} % completed", 100.0 * share)
                 } else {
                     "not steady".to_owned()
                 }

@@ -30,7 +30,7 @@ const ROUNDS_MAX: usize = 100;
 const EXAMPLES: usize = 2;
 /// The result of a figure that has changed, and does not judge the system.
 const DIFFERS: &str = "differs";
-const HEADINGS: [&str; 6] = ["system", "figure", "before", "after", "change", "result"];
+const HEADINGS: [&str; 6] = ["system", "metric", "before", "after", "change", "result"];
 
 /// What a program should make of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -234,7 +234,7 @@ impl Comparison {
     /// The table of each cell with the floor first, and the sentences below them.
     fn parts(&self, has_all: bool) -> (Vec<(&str, Layout)>, Vec<String>) {
         if !has_all {
-            let further = format!("--all shows all {} figures, and the thresholds.", self.figures.len());
+            let further = format!("--all shows all {} metrics, and the thresholds.", self.figures.len());
             return (Vec::new(), self.notes(false).into_iter().chain([further]).collect());
         }
         let mut figures = Vec::from_iter(&self.figures);
@@ -252,13 +252,11 @@ impl Comparison {
 
     fn caption(&self) -> String {
         let relative = if self.has_bases() {
-            " A row with ÷ has the ratio of the figure above it to a base in the same round."
+            " A row with ÷ has the ratio of the metric above it to a base in the same round."
         } else {
             ""
         };
-        format!(
-            "Before and after are medians of the rounds. Below a change stands its interval of 95 %.{relative}"
-        )
+        format!("Before and after are medians of the rounds. Below a change stands its 95% CI.{relative}")
     }
 
     fn times(&self) -> impl Iterator<Item = &Figure> + Clone {
@@ -292,17 +290,17 @@ impl Comparison {
                     && figure.quantity.nature() == Nature::Speed
             });
         let without_floor = format!(
-            "Without a floor beside a system in both runs, a change of its times may be that of the {hardware}."
+            "Without a baseline beside a system in both runs, a change of its times may be that of the {hardware}."
         );
         let on_floor = if !self.has_bases() {
             None
         } else if of_floor().any(|figure| figure.absolute.finding.change() != Change::None) {
             Some(format!(
-                "The floor moved as well: either the {hardware} or the code that all systems share has changed."
+                "The baseline moved as well: either the {hardware} or the code that all systems share has changed."
             ))
         } else if of_floor().any(|figure| figure.absolute.value.abs() > figure.threshold) {
             Some(format!(
-                "The floor may have moved as well, by the {hardware} or by the code that all systems share."
+                "The baseline may have moved as well, by the {hardware} or by the code that all systems share."
             ))
         } else {
             None
@@ -326,7 +324,7 @@ impl Comparison {
         }
         let on_details = (!details.is_empty()).then(|| {
             format!(
-                "Of the figures that decide nothing, {} became worse, {}.",
+                "Of the metrics that decide nothing, {} became worse, {}.",
                 details.len(),
                 examples(details)
             )
@@ -367,7 +365,7 @@ impl Figure {
             names.map(word).into_iter().chain(values).chain(entries(shift, self)).collect()
         };
         let relative = self.relative.as_ref().map(|(base, shift)| {
-            row(["", &format!("÷ {}", if base == floor_of(base) { "floor" } else { base })], shift, ratio)
+            row(["", &format!("÷ {}", if base == floor_of(base) { "baseline" } else { base })], shift, ratio)
         });
         [row([&self.system, &self.quantity.name_of_median()], &self.absolute, self.quantity.form())]
             .into_iter()

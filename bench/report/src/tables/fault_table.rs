@@ -17,9 +17,10 @@ use crate::tables::{
 use crate::{Cell, FaultEffect, TRANSFER_LEADER, spread::Spread};
 
 /// The fault at one place of a line, in the repeats that have it.
-struct Fault<'a> {
-    line: &'a Line<'a>,
-    place: usize,
+pub(super) struct Fault<'a> {
+    pub(super) line: &'a Line<'a>,
+    /// In the schedule.
+    pub(super) place: usize,
     repeats: Vec<&'a FaultEffect>,
 }
 
@@ -29,29 +30,22 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
 }
 
 pub(crate) fn table(cells: &[Cell], extent: Extent) -> Option<MetricTable> {
-    let (lines, mut faults) = (Line::fixed(cells), Vec::new());
     // The overloads of a search for a capacity are in its own table.
-    for line in &lines {
-        let at = |place: usize| Fault {
-            line,
-            place,
-            repeats: line.cells.iter().filter_map(|it| it.faults.get(place)).collect(),
-        };
-        faults.extend((0..).map(at).take_while(|it| !it.repeats.is_empty()));
-    }
+    let lines = Line::fixed(cells);
+    let mut faults = Fault::all(&lines);
     faults.sort_by_key(|it| (&it.line.first.cell, &it.line.first.system));
     let repeats = faults.iter().map(|it| it.repeats.len()).max()?;
     // A brief table has no names of cells if system and fault identify each row.
-    let names = BTreeSet::from_iter(faults.iter().map(|it| (&it.line.first.system, &it.repeats[0].kind)));
+    let names = BTreeSet::from_iter(faults.iter().map(|it| (&it.line.first.system, it.kind())));
     let table = Table::of(&faults)
         .column(CELL, |it| word(&it.line.first.cell))
         .only_if(extent == Extent::Whole || names.len() < faults.len())
         .column(SYSTEM, |it| word(&it.line.first.system))
-        .column(FAULT, |it| word(&it.repeats[0].kind))
+        .column(FAULT, |it| word(it.kind()))
         .figures([Quantity::of_metric(STRUCK_AT)], Fault::entry)
         .column(VICTIM, |it| number(Vec::from_iter(it.repeats.iter().copied().map(replica)).join(" ")))
         .figures(Quantity::columns(Section::Faults, cells), Fault::entry)
-        .failures(|it| it.repeats.iter().map(|it| it.failed).sum());
+        .failures(Fault::failed);
     Some(table.finished(extent, |it| it.line.validity, caption(&faults, repeats, extent == Extent::Whole)))
 }
 
@@ -69,8 +63,8 @@ fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {
             is_whole && any(|it| it.kind == TRANSFER_LEADER),
             "replica: 0→1 if 0 handed leadership over to 1, 0→failed if the first election chose no successor",
         ),
-        (!has_groups, "unavailable: longest time without an answer"),
-        (has_groups, "unavailable: longest time without an answer from the worst group"),
+        (!has_groups, "unavailable: longest time without a response"),
+        (has_groups, "unavailable: longest time without a response from the worst group"),
         (
             is_whole && outages.any(|it| it.client_ns.is_some()),
             "clients' part: until a request reached a replica that could serve it",
@@ -87,30 +81,66 @@ fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {
     if repeats == 1 { text } else { format!("{text}, {}", median_of(repeats, is_whole)) }
 }
 
-impl Fault<'_> {
-    /// The number of repeats without a value stands beside the median. That has the lower bounds of the
-    /// times that were cut off, and leaves out other repeats without a value.
+impl<'a> Fault<'a> {
+    pub(super) fn all(lines: &'a [Line<'a>]) -> Vec<Self> {
+        let mut faults = Vec::new();
+        for line in lines {
+            let at = |place: usize| Self {
+                line,
+                place,
+                repeats: line.cells.iter().filter_map(|it| it.faults.get(place)).collect(),
+            };
+            faults.extend((0..).map(at).take_while(|it| !it.repeats.is_empty()));
+        }
+        faults
+    }
+
+    pub(super) fn kind(&self) -> &'a str {
+        &self.repeats[0].kind
+    }
+
+    pub(super) fn failed(&self) -> u64 {
+        self.repeats.iter().map(|it| it.failed).sum()
+    }
+
+    pub(super) fn can_recover(&self) -> bool {
+        self.repeats.iter().any(|it| it.can_recover())
+    }
+
+    pub(super) fn median(&self, quantity: &Quantity) -> Option<f64> {
+        quantity.at(Part::Fault(self.place)).joined(&self.line.rounds)
+    }
+
+    /// Whether the median is only known to be at least what [`figure`](Self::figure) says.
+    pub(super) fn is_lower_bound(&self, quantity: &Quantity) -> bool {
+        quantity.at(Part::Fault(self.place)).bounded(&self.line.rounds).is_some_and(|it| !it.is_median_exact)
+    }
+
+    /// The median has the lower bounds of the times that were cut off, and leaves out other repeats without a value. `None` if no
+    /// repeat has either.
+    pub(super) fn figure(&self, quantity: &Quantity) -> Option<Entry> {
+        let (own, rounds) = (quantity.at(Part::Fault(self.place)), &self.line.rounds);
+        let Some(bounded) = own.bounded(rounds) else {
+            return rounds.iter().any(|round| own.of(round).is_some()).then(|| ranged(&own, rounds));
+        };
+        let (Spread { median, min, max }, form) = (bounded.spread, own.form_in_column());
+        let sign = if bounded.is_median_exact { "" } else { "≥ " };
+        let range = range(min, max, form);
+        let has_range = bounded.has_range() && !range.is_empty();
+        let detail = if has_range { format!("≥ {range}") } else { String::new() };
+        Some(number(format!("{sign}{}", form(median))).above(detail))
+    }
+
+    /// The number of repeats without a value stands beside the median.
     fn entry(&self, quantity: &Quantity) -> Entry {
         let none = match quantity.metric() {
             STRUCK_AT => "missed",
-            RECOVERED if self.repeats.iter().any(|it| it.can_recover()) => "not",
+            RECOVERED if self.can_recover() => "not",
             _ => ABSENT,
         };
-        let (own, rounds, all) =
-            (quantity.at(Part::Fault(self.place)), &self.line.rounds, self.repeats.len());
-        let known = rounds.iter().filter_map(|round| own.of(round)).count();
-        let entry = match own.bounded(rounds) {
-            Some(bounded) => {
-                let (Spread { median, min, max }, form) = (bounded.spread, own.form_in_column());
-                let sign = if bounded.is_median_exact { "" } else { "≥ " };
-                let range = range(min, max, form);
-                let has_range = bounded.has_range() && !range.is_empty();
-                let detail = if has_range { format!("≥ {range}") } else { String::new() };
-                number(format!("{sign}{}", form(median))).above(detail)
-            }
-            None if known == 0 => return number(none),
-            None => ranged(&own, rounds),
-        };
+        let Some(entry) = self.figure(quantity) else { return number(none) };
+        let (own, all) = (quantity.at(Part::Fault(self.place)), self.repeats.len());
+        let known = self.line.rounds.iter().filter_map(|round| own.of(round)).count();
         if known == all { entry } else { entry.followed_by(&format!(" ({none} {}/{all})", all - known)) }
     }
 }

@@ -112,7 +112,9 @@ fn validity(row: &Row<'_>) -> Entry {
 
 fn rank(row: &Row<'_>) -> Entry {
     let place = row.rank.map(|rank| format!("{}{}", rank.place, if rank.tied { "=" } else { "" }));
-    number(place.unwrap_or_else(|| if row.is_floor() { "floor".to_owned() } else { or_absent(None, count) }))
+    number(
+        place.unwrap_or_else(|| if row.is_floor() { "baseline".to_owned() } else { or_absent(None, count) }),
+    )
 }
 
 #[cfg(test)]

@@ -255,7 +255,7 @@ pub(crate) fn layout(cells: &[Cell], extent: Extent) -> Option<Layout> {
         .if_known();
     let mut caption = "Each group orders only its own keys, so there is no order between groups".to_owned();
     if all.iter().any(|it| it.best().is_some()) {
-        caption += ". best: the fewest groups that no other number beats by the 95 % interval of their ratio, or the best figure if there is no interval";
+        caption += ". best: the fewest groups that no other number beats by the 95% CI of their ratio, or the best metric if there is no interval";
     }
     if rows.iter().any(|(_, line)| !leaders(line).value.is_empty()) {
         caption += ". groups led: by replica 0, replica 1 and so on, in each round";
@@ -348,7 +348,7 @@ mod tests {
         let said = sentences(&cells);
         assert!(
             said.starts_with(
-                " The best number of groups for raft is 4: a throughput of 200, 2.00 times that with 1 (95 %"
+                " The best number of groups for raft is 4: a throughput of 200, 2.00 times that with 1 (95% CI"
             ),
             "{said}"
         );

@@ -11,13 +11,13 @@ pub(super) fn certainty(compared: &Compared) -> String {
         return format!(", {why}, which ranks nothing");
     };
     let luck = if compared.basis == Some(Basis::Cycles) {
-        ", from one round and without the luck of each cluster"
+        ", from one round, so without the variation between clusters"
     } else {
         ""
     };
     let doubt = compared.doubt.name().map(|it| format!("; a round is {it}")).unwrap_or_default();
-    let tie = if compared.separates() { "" } else { "; the interval of their ratio does not separate them" };
-    format!("{tie} (95 %: {interval}{luck}{doubt})")
+    let tie = if compared.separates() { "" } else { "; the difference is not significant" };
+    format!("{tie} (95% CI {interval}{luck}{doubt})")
 }
 
 /// Leaves out the floor and the stores with a weaker guarantee, if two others remain.

@@ -23,8 +23,8 @@ const READS: &str = "reads";
 const OF_SETTINGS: [Metric; 5] =
     [Metric::Throughput, Metric::P50, Metric::P99, Metric::CpuPerOp, Metric::SyncsPerOp];
 /// What an interval of one round lacks.
-pub(crate) const ONE_ROUND: &str =
-    "An interval of one round leaves out the luck of each cluster, such as its layout in memory.";
+const ONE_ROUND: &str =
+    "An interval of one round leaves out the variation between clusters, such as their layout in memory.";
 
 /// Figures of systems or settings relative to others.
 #[derive(Clone, Debug)]
@@ -159,7 +159,7 @@ pub(crate) fn settings(cells: &[Cell], base: &str) -> RatioTable {
     let has_other_load =
         |own: &Cell| with_setting(cells, own, base).is_some_and(|base| base.load != own.load);
     let of_loads = match (&closed[..], &open[..]) {
-        ([closed], [open]) => format!(", throughput with `{closed}`, the other figures with `{open}`"),
+        ([closed], [open]) => format!(", throughput with `{closed}`, the other metrics with `{open}`"),
         _ if cells.iter().any(has_other_load) => ", although some cells have another load".to_owned(),
         _ => String::new(),
     };
@@ -216,10 +216,10 @@ fn caption(rows: &[Pair], rounds: usize) -> String {
     let (exact, few) =
         if is_exact { ("exact ", "; fewer than six give a median and min–max") } else { ("", "") };
     let means = format!(
-        "Geometric mean of the ratios of each round, with its {exact}interval of 95 %. An asterisk: the interval excludes 1. Chance \
-         alone causes this in at most one of 20 figures."
+        "Geometric mean of the ratios of each round, with its {exact}95% CI. An asterisk: the interval excludes 1. Chance \
+         alone causes this in at most one of 20 metrics."
     );
-    let gaps = format!("In parentheses: only these rounds have both figures{few}.");
+    let gaps = format!("In parentheses: only these rounds have both metrics{few}.");
     let sentences = [
         (has_intervals, &means[..]),
         (!has_intervals, "Median and min–max of the ratios of each round."),

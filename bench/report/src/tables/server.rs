@@ -23,9 +23,18 @@ const COMMIT_P99_NS_MAX: f64 = 25e6;
 /// Share of the time in syncs from which a member syncs back to back.
 const SYNCING_SHARE_HIGH: f64 = 0.7;
 
-/// The table, with a sentence on the row with the highest load; `None` if no row has such figures. The measurements of one rate of a
-/// search are one row, and its sentence is on the first rate beyond the capacity.
+/// The table, with a sentence on the row with the highest load; `None` if no row has such figures.
 pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
+    Some(examine(cells)?.0)
+}
+
+/// That sentence alone.
+pub(super) fn sentence(cells: &[Cell]) -> Option<String> {
+    Some(examine(cells)?.1)
+}
+
+/// The measurements of one rate of a search are one row, and the sentence is on the first rate beyond the capacity.
+fn examine(cells: &[Cell]) -> Option<(Layout, String)> {
     let first_failed = |it: &Capacity<'_>| it.first_failed()?.offered_per_s;
     let limit_per_s =
         capacities(cells).iter().filter_map(first_failed).reduce(f64::max).unwrap_or(f64::INFINITY);
@@ -48,14 +57,15 @@ pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
         .column(OPERATIONS, |it| it.bare(OPERATIONS))
         .figures(Quantity::columns(Section::Server, &cells), |it, figure| bare(figure, &it.rounds));
     let (system, reading, marks) = (&highest.first.system, reading(highest), legend(&cells));
-    Some(table.layout(format!("From the /metrics of {system}, the highest of any member. {reading}{marks}")))
+    let caption = format!("From the /metrics of {system}, the highest of any member. {reading}{marks}");
+    Some((table.layout(caption), format!("From the /metrics of {system}: {reading}")))
 }
 
 /// What the figures of a row say about the limit of its cluster.
 fn reading(row: &Line<'_>) -> String {
     let disk = of_disk(row);
     let cores = row.value(SERVER_CORES).map(|cores| format!("; the busiest member uses {cores:.2} cores"));
-    format!("With {}{}, {disk}{}.", row.first.load, row.doubt().mark(), cores.unwrap_or_default())
+    format!("With {}{}, {disk}{}.", row.first.load, row.doubt().remark(), cores.unwrap_or_default())
 }
 
 /// The disk has room only if both percentiles are known to keep their limits.

@@ -30,6 +30,6 @@ pub(crate) fn answer(cells: &[Cell], cell: &str) -> Result<String, String> {
             row.first.load,
             ratios.join(", ")
         )),
-        _ => Err(format!("the run has no ratios to the floor in the cell {cell:?}")),
+        _ => Err(format!("the run has no ratios to the baseline in the cell {cell:?}")),
     }
 }

@@ -25,6 +25,23 @@ pub fn render(layout: &Layout, width: Option<u16>) -> String {
     with_caption(fitting, &wrapped(&layout.caption, width))
 }
 
+/// Like [`render`], but never transposed. If the table does not fit, words are broken.
+pub(crate) fn upright(layout: &Layout, width: u16) -> String {
+    let (Layout { headings, rows, caption }, width) = (layout, usize::from(width));
+    let table = fitted(headings, rows, width).unwrap_or_else(|| grid(headings, rows, Some(width)));
+    with_caption(table, &wrapped(caption, width))
+}
+
+/// Whether the table has at most this width without a broken word.
+pub(crate) fn fits(layout: &Layout, width: u16) -> bool {
+    fitted(&layout.headings, &layout.rows, width.into()).is_some()
+}
+
+/// The width of the table if nothing is wrapped.
+pub(crate) fn natural_width(layout: &Layout) -> usize {
+    widest_line(&grid(&layout.headings, &layout.rows, None))
+}
+
 fn with_caption(table: String, caption: &str) -> String {
     if caption.is_empty() { table } else { format!("{table}{caption}\n") }
 }

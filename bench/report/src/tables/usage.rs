@@ -19,6 +19,8 @@ use crate::tables::{
 
 /// Most replicas that the terminal lists one by one.
 const LISTED_MAX: usize = 5;
+/// Most rows whose bottleneck a sentence names.
+const NAMED_MAX: usize = 2;
 const CAPTION: &str = "Use in the round with the median throughput, or at the capacity. loop, journal: of one core. disk: of its \
                        bandwidth or its syncs per second. syncing: of the time. link: of the busier direction";
 
@@ -32,13 +34,23 @@ pub(crate) fn narrow(cells: &[Cell]) -> Vec<Layout> {
     tables(cells, true)
 }
 
+/// What limits the predicted rows that are saturated, in a sentence; `None` if no row is.
+pub(super) fn bottleneck(cells: &[Cell]) -> Option<String> {
+    let (lines, capacities) = (Line::fixed(cells), capacities(cells));
+    let mut all = Usage::all(&lines, &capacities);
+    all.retain(|it| it.is_saturated);
+    let named = all.iter().take(NAMED_MAX).map(|it| format!("{} is {}", it.round.cell.system, it.sentence));
+    let more = all.len().checked_sub(NAMED_MAX).filter(|more| *more > 0);
+    let parts = Vec::from_iter(named.chain(more.map(|more| format!("--all has {more} more"))));
+    (!all.is_empty()).then(|| format!("Bottleneck: {}.", parts.join("; ")))
+}
+
 fn tables(cells: &[Cell], is_narrow: bool) -> Vec<Layout> {
     if Origin::of(cells) == Origin::Measured {
         return Vec::new();
     }
     let (lines, capacities) = (Line::fixed(cells), capacities(cells));
-    let fixed = lines.iter().filter_map(|it| Usage::of(Round::middle(&it.rounds)?.cell));
-    let all = Vec::from_iter(fixed.chain(capacities.iter().filter_map(Usage::of_capacity)));
+    let all = Usage::all(&lines, &capacities);
     let Some(first) = all.first() else { return Vec::new() };
     let has_cells = all.iter().any(|it| it.cell != first.cell);
     let listed_max = if is_narrow { LISTED_MAX } else { usize::MAX };
@@ -78,6 +90,11 @@ struct Usage<'a> {
 }
 
 impl<'a> Usage<'a> {
+    fn all(lines: &'a [Line<'_>], capacities: &'a [Capacity<'_>]) -> Vec<Self> {
+        let fixed = lines.iter().filter_map(|it| Self::of(Round::middle(&it.rounds)?.cell));
+        fixed.chain(capacities.iter().filter_map(Self::of_capacity)).collect()
+    }
+
     fn of(cell: &'a Cell) -> Option<Self> {
         let (is_saturated, sentence) = cell
             .prediction()?

@@ -90,7 +90,7 @@ pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
         .column(CELL, |it| word(&it.cell))
         .only_if(has_cells)
         .column(SYSTEM, |it| word(&it.system))
-        .titled("figure", |it| word(it.figure.words()))
+        .titled("metric", |it| word(it.figure.words()))
         .titled("as it is", |it| number(it.figure.form()(it.value)));
     let table = Doubled::ALL.into_iter().fold(table, |table, resource| {
         table.titled(&resource.name().replace('_', "\n"), |it| {

@@ -60,7 +60,7 @@ pub(super) static LIST: &[Definition] = &[
     figure("memory", "memory_peak_bytes", MEMORY_PEAK.shown("peak memory of\nthe largest replica"), Context, Whole(|it| it.cell.memory_peak_bytes)),
     // Failures.
     figure("failed", "failed", FAILED, Context, Whole(|it| Some(it.cell.failures()?.0))).join(Total),
-    figure("failed share", "failed_share", own(Unit::Share, "operations that were refused, never sent or given up, among all"), Failure, Share(|it| it.cell.failures())).slack(RARE),
+    figure("failed share", "failed_share", own(Unit::Share, "operations that were refused, never sent or timed out, among all"), Failure, Share(|it| it.cell.failures())).slack(RARE),
     figure("outages", "outages", own(Count, "measurements without planned faults in which nothing was answered for half a second"), Failure, Whole(|it| it.outages())).join(Total),
     figure("checked", "judged_ops", JUDGED, Context, Whole(|it| Some(it.cell.judged_ops).filter(|ops| *ops > 0))).better(More).join(Total),
     figure("retries", "retries", RETRIES, Context, Whole(|it| it.cell.retries)).on(&[Main]).if_any(|it| it.retries > Some(0)),
@@ -123,7 +123,7 @@ pub(super) static LIST: &[Definition] = &[
     // Searches for a capacity.
     figure("p99 at capacity", "capacity_p99_ns", own(Nanoseconds, "p99 of the response times at the highest rate that passed").shown("p99\nat it"), Context, Searched(|it| real(it.pass?.response_ns.p99))).join(Middle).on(&[Capacities]),
     figure("visible at capacity", "capacity_visible_p99_ns", own(Nanoseconds, "p99 of the time until a write is visible at the highest rate that passed").shown("visible\np99\nat it"), Context, Searched(|it| real(visible_p99_ns(it.pass?)))).join(Middle).on(&[Capacities]).if_any(|it| is_eventual(it) && it.visible_ns.count > 0),
-    figure("CPU/op at capacity", "capacity_cpu_us_per_op", own(Microseconds, "processor time per operation at the highest rate that passed").shown("CPU\nµs/op\nat it"), Context, Searched(|it| it.pass?.cpu_us_per_op)).join(Middle).on(&[Capacities]),
+    figure("CPU/op at capacity", "capacity_cpu_us_per_op", own(Microseconds, "CPU time per operation at the highest rate that passed").shown("CPU\nµs/op\nat it"), Context, Searched(|it| it.pass?.cpu_us_per_op)).join(Middle).on(&[Capacities]),
     figure("failed at capacity", "capacity_failed", own(Count, "operations without a result at the highest rate that passed"), Context, Searched(|it| Some(it.pass?.failed() as f64))).join(Total),
     figure("first capacity", "first_capacity_per_s", FIRST_CAPACITY, Context, Overload(|it, _, _| it.first_per_s())).better(More).on(&[Overloads]),
     figure("overload throughput", "overload_per_s", MEANWHILE, Context, Overload(|_, row, it| it.answered_per_s(row.measure_ms))).better(More).on(&[Overloads]),

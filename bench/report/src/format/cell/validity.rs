@@ -85,15 +85,15 @@ impl Reason {
         (
             Self::LowSamples,
             "LOW_SAMPLES",
-            "fewer than 1,000 of the requests that were due in the window were answered",
+            "fewer than 1,000 of the requests that were due in the window completed",
         ),
-        (Self::MachineBusy, "MACHINE_BUSY", "other programs or a hypervisor took processor time"),
-        (Self::Clock, "CLOCK", "the clocks of several host machines are not known well enough"),
+        (Self::MachineBusy, "MACHINE_BUSY", "other programs or CPU steal took CPU time"),
+        (Self::Clock, "CLOCK", "the clocks of several hosts are not known well enough"),
         (Self::FaultMissed, "FAULT_MISSED", "a fault did not happen as planned"),
         (Self::Unchecked, "UNCHECKED", "there is no verdict"),
         (Self::Silence, "SILENCE", "the system stood still"),
         (Self::Stopped, "STOPPED", "the load ended before the window did"),
-        (Self::JudgeBusy, "JUDGE_BUSY", "the checker used a processor"),
+        (Self::JudgeBusy, "JUDGE_BUSY", "the checker used a CPU"),
         (Self::FallsBehind, "FALLS_BEHIND", "the time until writes were visible at all replicas grew"),
     ];
 

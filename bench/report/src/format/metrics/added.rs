@@ -9,7 +9,7 @@ pub(crate) const SYNC_P99: Metric = stored("server_sync_p99_ns", Nanoseconds, "u
 const SYNCING: Metric = stored("server_syncing_ns", Nanoseconds, "time of these syncs together").at(&["server", "syncing_ns"]);
 pub(crate) const COMMIT_MEAN: Metric = stored("server_commit_mean_ns", Nanoseconds, "mean time in which a member committed its database").at(&["server", "commit_mean_ns"]).shown("commit\nmean");
 pub(crate) const COMMIT_P99: Metric = stored("server_commit_p99_ns", Nanoseconds, "upper end of the bucket that has the p99 of these commits").at(&["server", "commit_p99_ns"]).shown("commit\np99 ≤");
-const SERVER_CPU: Metric = stored("server_cpu_ns", Nanoseconds, "processor time of a member, for all its clients").at(&["server", "cpu_ns"]);
+const SERVER_CPU: Metric = stored("server_cpu_ns", Nanoseconds, "CPU time of a member, for all its clients").at(&["server", "cpu_ns"]);
 pub(crate) const LEADER_CHANGES: Metric = stored("server_leader_changes", Count, "changes of the leader that a member saw").at(&["server", "leader_changes"]).shown("leader\nchanges");
 const PREDICTED: Metric = stored("predicted", Text, "`true` if the row was predicted in virtual time; like the following, absent if it was measured");
 const CLUSTER: Metric = stored("cluster", Text, "the name of the described cluster");
@@ -17,19 +17,19 @@ pub(crate) const BOTTLENECK: Metric = stored("bottleneck", Text, "what limits a 
 const USE: Metric = stored("use", Text, "a JSON array with an object for each replica: `leads`, and the shares `loop`, `journal`, `cores`, `disk`, `syncing` and `link`");
 const BY_SITE: Metric = stored("by_site", Text, "a JSON array with an object for each site of clients: `site`, `mean_ns`, the quantiles `response_ns`, `read_ns` and `write_ns`, `expected_read_ns`, `expected_write_ns`, and `losses` with `lost_site`, `is_lost`, `leader_site`, `unavailable_ns` and `after_ns`");
 pub(crate) const OUTSTANDING: Metric = stored("outstanding", Count, "the outstanding requests that the load `saturate` has found").shown("out-\nstanding");
-pub(crate) const TURNS_KEPT: Metric = stored("turns_kept", Count, "turns from which the figures of a row come; absent if its window was undivided").at(&["in_turns", "kept"]);
+pub(crate) const TURNS_KEPT: Metric = stored("turns_kept", Count, "turns from which the metrics of a row come; absent if its window was continuous").at(&["in_turns", "kept"]);
 pub(crate) const TURNS_REPLACED: Metric = stored("turns_replaced", Count, "turns whose cycles were disturbed and measured again").at(&["in_turns", "replaced"]);
 const TURNS_LENGTH: Metric = stored("turns_length_ns", Nanoseconds, "length of the kept turns together; `measure_ms` is the planned one").at(&["in_turns", "length_ns"]);
 pub(crate) const PER_DATAGRAM: Metric = stored("ops_per_datagram", Number, "operations for each UDP datagram that a replica received, from clients or from other replicas; empty for products and programs").shown("ops/\ndatagram");
 pub(crate) const BUSIEST_GROUP: Metric = stored("busiest_group_share", Share, "operations that the busiest group answered; empty with one group").at(&["busiest", "group"]).shown("busiest\ngroup");
-pub(crate) const BUSIEST_PROCESS: Metric = stored("busiest_process_cores", Number, "processors that the busiest process of a replica used, for its loop and its journal; like the next four, of measured rows of built-in systems in which no replica was killed").at(&["busiest", "process"]);
-pub(crate) const BUSIEST_MACHINE: Metric = stored("busiest_machine_share", Number, "the part of its processors that the replica of the busiest host machine used; without `--hosts`, that all replicas and load generators used").at(&["busiest", "machine"]);
+pub(crate) const BUSIEST_PROCESS: Metric = stored("busiest_process_cores", Number, "CPUs that the busiest process of a replica used, for its loop and its journal; like the next four, of measured rows of built-in systems in which no replica was killed").at(&["busiest", "process"]);
+pub(crate) const BUSIEST_MACHINE: Metric = stored("busiest_machine_share", Number, "the part of its CPUs that the replica of the busiest host used; without `--hosts`, that all replicas and load generators used").at(&["busiest", "machine"]);
 pub(crate) const BUSIEST_JOURNAL: Metric = stored("busiest_journal_share", Number, "the part of the window in which the busiest journal wrote and synced").at(&["busiest", "journal"]);
 pub(crate) const BUSIEST_LINK: Metric = stored("busiest_link_share", Number, "the messages of the busiest replica in its busier direction, as a part of the bandwidth that TCP reached before the run; only with `--hosts`, in a run with several groups").at(&["busiest", "link"]);
 pub(crate) const BUSIEST_SENDER: Metric = stored("busiest_sent_bytes_per_s", PerSecond, "bytes of the messages that the busiest replica sent, in all its groups").at(&["busiest", "sent_bytes_per_s"]).shown("sent\nbytes/s");
 pub(crate) const GROUP_LEADERS: Metric = stored("group_leaders", Text, "a JSON array with the replica that leads each group at the end, or `null`; empty with one group. Tables show how many groups each replica leads").shown("groups led\nat the end");
 pub(crate) const CONGESTED: Metric = stored("congested_share", Share, "the part of the window in which a connection had a full congestion window, of the replica or load generator with the highest; only of load generators if a replica was killed or the voters changed, and empty for products and programs").shown("congestion\nwindow full");
-const PROBED_STOLEN: Metric = stored("probed_stolen_share", Share, "processor time that a hypervisor withheld from a fixed probe after the window, on the worst host machine; empty unless `stolen_share` would otherwise mark the row");
+const PROBED_STOLEN: Metric = stored("probed_stolen_share", Share, "CPU steal during a fixed probe after the window, on the worst host; empty unless `stolen_share` would otherwise mark the row");
 
 /// The columns of format 7, from `PREDICTED` on those of format 8, from `OUTSTANDING` on those of
 /// format 10, from `BUSIEST_GROUP` on those of format 11, and from `CONGESTED` on those of format 12.
@@ -40,7 +40,7 @@ pub(crate) const READ_P99: Metric = READ.part("p99", "read\np99");
 pub(crate) const WRITE_P50: Metric = WRITE.part("p50", "write\np50");
 pub(crate) const WRITE_P99: Metric = WRITE.part("p99", "write\np99");
 pub(crate) const SYNCING_SHARE: Metric = derived("syncing", Share, "the part of the window in which a member of etcd synced its log", "syncing");
-pub(crate) const SERVER_CORES: Metric = derived("server_cores", Number, "the processors that a member of etcd used, on average", "CPU\ncores");
+pub(crate) const SERVER_CORES: Metric = derived("server_cores", Number, "the CPUs that a member of etcd used, on average", "CPU\ncores");
 pub(crate) const BUSIEST_CPU: Metric = super::LEADER_CPU.shown("leader or busiest\nCPU µs/op");
 pub(crate) const USED_BY: Metric = derived("used_by", Text, "the replica whose use is predicted", "use by");
 pub(crate) const LOOP_USE: Metric = derived("loop_use", Share, "the part of one core that the main loop of a replica uses", "loop\n%");
@@ -60,7 +60,16 @@ pub(crate) const P50_AFTER: Metric = derived("p50_after", Nanoseconds, "median r
 pub(crate) const P99_AFTER: Metric = derived("p99_after", Nanoseconds, "p99 of the response times in the last third of the loss of a site", "p99\nafter");
 pub(crate) const BY_LEADER: Metric = derived("p50_by_leader", Text, "where the next leader is chance: the lowest and the highest p50 after the loss of a site that follow from the distances, over all replicas that may lead then", "by chance of\nthe leader");
 pub(crate) const FAULT_RETRIES: Metric = derived("fault_retries", Count, "commands that clients sent again, from a fault until the next one or the end of the window", "client\nretries");
-pub(crate) const INTERPOLATED: Metric = derived("interpolated_capacity", PerSecond, "an estimate between the highest rate that passed and the lowest that failed, by the latency of the objective or the throughput of the failed rate", "inter-\npolated\n/s");
+pub(crate) const INTERPOLATED: Metric = derived("interpolated_capacity", PerSecond, "an estimate between the highest rate that passed and the lowest that failed, by the latency of the SLO or the throughput of the failed rate", "inter-\npolated\n/s");
+
+pub(crate) const RATIO: Metric = derived("ratio", Number, "in the short table, throughput or p50 relative to the base that the caption names; also headed `÷ raft`", "ratio");
+pub(crate) const INTERVAL: Metric = derived("interval", Text, "the 95 % confidence interval of the number to its left", "95% CI");
+pub(crate) const NEXT_RATE: Metric = super::OBSTACLE.shown("next rate");
+pub(crate) const CPU_SHORT: Metric = super::CPU.shown("CPU µs\n/op");
+pub(crate) const MESSAGES_SHORT: Metric = super::MESSAGES.shown("msgs\n/op");
+pub(crate) const SIGNATURES_SHORT: Metric = super::SIGNATURES.shown("sigs\n/op");
+pub(crate) const DURING: Metric = super::MEANWHILE.shown("ops/s\nduring");
+pub(crate) const P99_DURING: Metric = super::P99_MEANWHILE.shown("p99\nduring");
 
 /// What only tables have.
-pub(super) const ADDED_SHOWN: &[Metric] = &[READ_P50, READ_P99, WRITE_P50, WRITE_P99, SYNCING_SHARE, SERVER_CORES, BUSIEST_CPU, USED_BY, LOOP_USE, JOURNAL_USE, DISK_USE, SYNC_WAIT, LINK_USE, READ_EXPECTED, WRITE_EXPECTED, SITES_MEAN, WORST_SITE, WORST_MEAN, WORST_P99, LOST_SITE, LEADER_AFTER, P50_AFTER, P99_AFTER, BY_LEADER, INTERPOLATED, FAULT_RETRIES];
+pub(super) const ADDED_SHOWN: &[Metric] = &[RATIO, INTERVAL, NEXT_RATE, CPU_SHORT, MESSAGES_SHORT, SIGNATURES_SHORT, DURING, P99_DURING, READ_P50, READ_P99, WRITE_P50, WRITE_P99, SYNCING_SHARE, SERVER_CORES, BUSIEST_CPU, USED_BY, LOOP_USE, JOURNAL_USE, DISK_USE, SYNC_WAIT, LINK_USE, READ_EXPECTED, WRITE_EXPECTED, SITES_MEAN, WORST_SITE, WORST_MEAN, WORST_P99, LOST_SITE, LEADER_AFTER, P50_AFTER, P99_AFTER, BY_LEADER, INTERPOLATED, FAULT_RETRIES];

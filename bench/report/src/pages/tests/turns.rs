@@ -4,7 +4,7 @@ use std::{fs, ops::Range};
 
 use serde_json::json;
 
-use crate::comparison::compare;
+use crate::comparison::{Change, compare};
 use crate::internal::*;
 use crate::testing::{assert_has, cell_of, manifest, measured_cell, stored};
 use crate::{Cell, Output, Run, ratios::FLOOR, validate::validate};
@@ -88,15 +88,15 @@ fn sittings_are_compared_through_the_floor_although_the_host_machine_changed_bet
         in_turns(cell_of(system, 1, 0.0), cycles, |cycle| if cycle < 8 { per_s } else { per_s / 2.0 })
     };
     let cells = [row(FLOOR, 0..15, 9e4), row("raft", 0..8, 6e4), row("pbft", 8..15, 2e4)];
-    assert_has(&sentence(&cells), &["3.00 times as many as pbft (95 %: 2.", "luck of each cluster"]);
+    assert_has(&sentence(&cells), &["3.00 times as many as pbft (95% CI 2.", "variation between clusters"]);
     assert_has(&tables(&cells, None), &["0.22×*", "0.67×*"]);
 }
 
 #[test]
 fn the_sentence_ranks_only_what_an_interval_separates() {
     let said = |per_s| sentence(&saturated(3, &[("raft", 6e4), ("abd", per_s)]));
-    assert_has(&said(3e4), &["times as many as abd (95 %: 1.9"]);
-    assert_has(&said(5.99e4), &["does not separate them"]);
+    assert_has(&said(3e4), &["times as many as abd (95% CI 1.9"]);
+    assert_has(&said(5.99e4), &["the difference is not significant"]);
 }
 
 #[test]
@@ -122,14 +122,11 @@ fn the_brief_table_has_ratios_to_raft_within_80_columns_and_one_sentence_on_nois
         cell.freshness.promise = (cell.system == "gossip").then(|| "eventual".into());
     }
     (cells[0].validity, cells[3].errors) = (crate::Validity::Suspect, 4);
-    let text = brief(&cells, None).unwrap();
-    assert!(
-        text.lines().all(|it| it.chars().count() <= 80) && text.lines().nth(9).unwrap().starts_with("ops/s"),
-        "{text}"
-    );
+    let text = short(&cells, None);
+    assert!(text.lines().all(|it| it.chars().count() <= 80) && text.contains("\nops/s under"), "{text}");
     let noise =
         "6 of 39 cycles were disturbed (3 by other programs, 3 by a slow disk), and 3 were measured again.";
-    assert_has(&text.replace('\n', " "), &["0.50×  0.49–0.51", "gossip 1.23 ms", "failed: pbft 4.", noise]);
+    assert_has(&text.replace('\n', " "), &["0.50×  0.49–0.51", "unreplicated (suspect)", "failed", noise]);
     assert_eq!(tables(&cells, None).matches(noise).count(), 1);
     let abd = json!(ratios(&cells).iter().find(|it| it.system == "abd" && it.base_system == "raft"));
     let [low, high] = ["low", "high"].map(|end| abd[end].as_f64().unwrap());
@@ -170,7 +167,7 @@ fn three_rounds_in_turns_decide_a_comparison_unless_something_else_needs_a_test(
     undivided.cells.iter_mut().for_each(|it| Extras::default().store(it));
     assert_has(
         &text(&compare(&before, &undivided).unwrap(), None, false),
-        &["undivided windows instead of turns"],
+        &["continuous windows instead of turns"],
     );
     let courses = crate::analysis::trend::Courses::of(
         &[&before, &run(3, 9e4, 5.5e4), &run(3, 9e4, 5.1e4)].map(|run| (run, None)),
@@ -187,4 +184,26 @@ fn three_rounds_in_turns_decide_a_comparison_unless_something_else_needs_a_test(
         let comparison = compare(&before, &after).unwrap();
         assert_eq!(conclusion(&comparison), expected, "{}", comparison.answer());
     }
+}
+
+#[test]
+fn a_loss_that_the_noise_of_the_baseline_hides_is_found_against_the_other_systems() {
+    let systems = ["raft", "multi-paxos", "epaxos", "pbft", "abd"];
+    let run = |speed: &dyn Fn(&str) -> f64| {
+        let mut cells = saturated(8, &systems.map(|system| (system, 6e4 * speed(system))));
+        cells.extend((1..=8).map(|round| {
+            let per_s = speed(FLOOR) * if round % 2 == 0 { 1.2e5 } else { 0.9e5 };
+            in_turns(Cell { load: "saturate".into(), ..cell_of(FLOOR, round, 0.0) }, 0..7, |_| per_s)
+        }));
+        Run { dir: "run".into(), manifest: manifest("headline"), cells }
+    };
+    let worse = |speed: &dyn Fn(&str) -> f64| {
+        let figures = compare(&run(&|_| 1.0), &run(speed)).unwrap().figures;
+        Vec::from_iter(figures.into_iter().filter(|it| it.change == Change::Worse).map(|it| it.system))
+    };
+    assert_eq!(worse(&|system| if system == "pbft" { 0.85 } else { 1.0 }), ["pbft"]);
+    assert_eq!(worse(&|_| 0.7), [""; 0], "the machine is slower");
+    assert_eq!(worse(&|system| if system == "raft" { 3.0 } else { 1.0 }), [""; 0], "one other system gains");
+    let others_gain = |system: &str| if [FLOOR, "pbft"].contains(&system) { 1.0 } else { 1.2 };
+    assert_eq!(worse(&others_gain), [""; 0], "all other systems gain");
 }

@@ -10,7 +10,7 @@ use crate::analysis::{
 };
 use crate::tables::layout::{Layout, number, word};
 
-const HEADINGS: [&str; 6] = ["system", "result", "figure", "cell", "change", "95% CI"];
+const HEADINGS: [&str; 6] = ["system", "result", "metric", "cell", "change", "95% CI"];
 
 impl Comparison {
     /// Each system with the figure that says most about it. Those that are worse come first.
@@ -36,9 +36,11 @@ impl Comparison {
         chosen.sort_by_key(|it| (it.rank(), it.is_of_floor()));
         let mut caption = self.label();
         if chosen.iter().any(|it| it.relative.is_some()) {
-            caption = format!("{caption} ÷ marks the change of a ratio to a base, usually the floor.")
-                .trim_start()
-                .to_owned();
+            caption = format!(
+                "{caption} ÷ marks the change of a ratio to a base, usually the unreplicated server."
+            )
+            .trim_start()
+            .to_owned();
         }
         let row = |it: &&Figure| {
             let (shift, mark) = (it.deciding(), if it.relative.is_some() { " ÷" } else { "" });

@@ -99,7 +99,7 @@ impl<'a> Overview<'a> {
             .map(|(product, version)| format!(" Version of {product}: {version}."))
             .collect();
         let caption = format!(
-            "Capacity: the highest rate within the objective, {}.{}{} Conditions: {}, {}.{versions}",
+            "Capacity: the highest rate within the SLO, {}.{}{} Conditions: {}, {}.{versions}",
             median_in_words(self.cells.iter().map(|cell| cell.round).max().unwrap_or_default() as usize),
             self.rate_in_words(),
             self.marks_in_words(),
@@ -153,7 +153,7 @@ impl<'a> Overview<'a> {
     fn rate_in_words(&self) -> String {
         self.at_rate().find_map(|cell| cell.offered_per_s).map_or_else(String::new, |rate_per_s| {
             format!(
-                " All other figures are at {} operations per second: times of all rounds together, and the median CPU time of all replicas and clients.",
+                " All other metrics are at {} operations per second: times of all rounds together, and the median CPU time of all replicas and clients.",
                 count(rate_per_s)
             )
         })

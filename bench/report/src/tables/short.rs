@@ -1,0 +1,103 @@
+//! The table with which every run ends, and with which its report begins: one row for each system or setting, in 80 columns.
+
+mod faults;
+mod loads;
+pub(crate) mod names;
+mod remarks;
+mod sites;
+
+use self::names::Names;
+pub(crate) use self::remarks::remarks;
+use crate::analysis::{objective::Objective, parameters::shared_parameters};
+use crate::format::{metrics::VERDICT, origin::Origin};
+use crate::tables::{
+    answer,
+    layout::{Layout, on_one_line},
+    table::{fits, natural_width},
+    what_if,
+};
+use crate::{Cell, Verdict};
+
+/// Width of the table, in characters.
+pub const COLUMNS: u16 = 80;
+
+/// The table for this width; `None` if nothing was measured.
+pub(crate) fn layout(all: &[Cell], width: u16) -> Option<Layout> {
+    let cells = &plain(all);
+    let with = |names| {
+        let form = Form { names, width };
+        if has_faults(cells) { faults::layout(cells, form) } else { loads::layout(cells, form) }
+    };
+    let layout = sites::layout(cells)
+        .or_else(|| with(Names::Apart).filter(|layout| fits(layout, width)))
+        .or_else(|| with(Names::Joined));
+    Some(layout?.labelled(&Origin::of(all)))
+}
+
+#[derive(Clone, Copy)]
+struct Form {
+    names: Names,
+    width: u16,
+}
+
+/// Whether faults were planned. The overload at the end of a search does not count.
+pub(crate) fn has_faults(cells: &[Cell]) -> bool {
+    cells.iter().any(|it| it.fault_schedule.is_some() && !it.faults.is_empty() && Objective::of(it).is_none())
+}
+
+/// The rows that the table is made of. Those with a doubled resource have a sentence instead.
+pub(crate) fn plain(all: &[Cell]) -> Vec<Cell> {
+    all.iter().filter(|cell| what_if::is_plain(cell)).cloned().collect()
+}
+
+/// The answer of the run, and whether its histories were correct.
+pub(crate) fn conclusion(cells: &[Cell]) -> String {
+    let answer = answer::sentence(cells);
+    let Some(first) = cells.first().filter(|_| cells.iter().all(Cell::is_as_expected)) else { return answer };
+    let (count, noun) = (cells.len(), Origin::of(cells).noun());
+    let subject = if count == 1 { format!("The {noun}") } else { format!("All {count} {noun}s") };
+    let check = if cells.iter().any(|cell| !cell.verdict.holds()) {
+        format!("{subject} had the expected verdict.")
+    } else if cells.iter().all(|cell| cell.verdict == first.verdict) {
+        format!("{subject} passed the consistency check ({}).", first.verdict.name())
+    } else {
+        format!("{subject} passed the consistency check.")
+    };
+    // The answer of a study only counts its verdicts.
+    if cells.iter().any(Cell::is_service) { format!("{answer} {check}") } else { check }
+}
+
+/// Whether verdicts need a column. One that all rows share, and that holds, stands in the conclusion.
+fn shows_verdicts(mut verdicts: impl Iterator<Item = Verdict>) -> bool {
+    verdicts.next().is_some_and(|first| !first.holds() || verdicts.any(|other| other != first))
+}
+
+/// Removes the columns with these headings, the first ones first, until the table fits. Last, it removes verdicts that are as expected.
+fn narrowed(mut layout: Layout, headings: &[&str], cells: &[Cell], width: u16) -> Layout {
+    let verdict = cells.iter().all(|cell| cell.verdict.holds()).then_some(VERDICT.heading);
+    for heading in headings.iter().copied().chain(verdict) {
+        let column = layout.headings.iter().position(|it| on_one_line(it) == on_one_line(heading));
+        if let Some(column) = column.filter(|_| natural_width(&layout) > width.into()) {
+            layout.headings.remove(column);
+            layout.rows.iter_mut().for_each(|row| _ = row.remove(column));
+        }
+    }
+    layout
+}
+
+/// How the rounds of these rows are joined, and the parameters that they share: `Medians of 3 rounds; values of 256 B, 10k keys.`
+fn conditions(cells: &[Cell]) -> String {
+    let rounds = match cells.iter().map(|cell| cell.round).max() {
+        Some(rounds @ 2..) => format!("Medians of {rounds} rounds"),
+        _ => "One round".to_owned(),
+    };
+    // The overload at the end of a search is no parameter of its row.
+    let own = cells.iter().filter(|cell| Objective::of(cell).is_none() || cell.fault_schedule.is_none());
+    match shared_parameters(own) {
+        shared if shared.is_empty() => format!("{rounds}."),
+        shared => format!("{rounds}; {shared}."),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,86 @@
+//! The short table of a run with faults: a row for each system and fault.
+
+use std::collections::BTreeSet;
+
+use super::{
+    Form,
+    names::{self, Name},
+};
+use crate::analysis::{
+    doubt::Doubt,
+    quantity::{Quantity, Section},
+    rows::order,
+    view::Line,
+};
+use crate::format::{
+    metrics::*,
+    numbers::{ABSENT, count},
+    place,
+};
+use crate::tables::{
+    fault_table::Fault,
+    layout::{Entry, Layout, number, word},
+};
+use crate::{Cell, Place};
+
+/// The most important ones first.
+const COLUMNS: [Metric; 5] = [UNAVAILABLE, RECOVERED, DURING, CAUGHT_UP, P99_DURING];
+/// So many of them stay, however narrow the table is.
+const ESSENTIAL_COLUMNS: usize = 2;
+/// The parameter of a plan that holds the schedule.
+const SCHEDULE: &str = "faults";
+
+pub(super) fn layout(cells: &[Cell], form: Form) -> Option<Layout> {
+    let lines = Line::fixed(cells);
+    let mut faults = Fault::all(&lines);
+    let outage =
+        |it: &Fault<'_>| it.median(&Quantity::of_metric(UNAVAILABLE)).map_or(u64::MAX, |ns| ns as u64);
+    faults.sort_by_cached_key(|it| (order(&it.line.first.cell), it.place, outage(it)));
+    let kinds = faults.iter().map(|it| (&it.line.first.system, it.kind(), &it.line.first.load));
+    let needs_places = BTreeSet::from_iter(kinds).len() < faults.len();
+    let name = |it: &Fault<'_>| {
+        let first = it.line.first;
+        let own = if needs_places {
+            first.place().without(place::LOAD).without(SCHEDULE)
+        } else {
+            Place::default()
+        };
+        Name::new(&first.system, Doubt::beside_verdict(it.line.validity), &own, &first.load)
+    };
+    let rows = names::without_shared(faults.iter().map(|it| (name(it), it)).collect());
+    let mut table = names::table(&rows, form.names)
+        .column(FAULT, |(_, it)| word(it.kind()))
+        .column(VERDICT, |(_, it)| word(it.line.verdict.name()))
+        .only_if(super::shows_verdicts(faults.iter().map(|it| it.line.verdict)));
+    let known = Vec::from_iter(Quantity::columns(Section::Faults, cells));
+    let mut is_cut_off = false;
+    for metric in COLUMNS {
+        let Some(quantity) = known.iter().find(|it| it.metric().id == metric.id) else { continue };
+        table = table.column(metric, |(_, it)| entry(it, quantity)).if_known();
+        is_cut_off |= faults.iter().any(|it| it.is_lower_bound(quantity));
+    }
+    let has_failures = faults.iter().any(|it| it.failed() > 0);
+    table = table.column(FAILED, |(_, it)| number(count(it.failed() as f64))).only_if(has_failures);
+    let load = &faults.first()?.line.first.load;
+    let has_one_load = faults.iter().all(|it| it.line.first.load == *load);
+    let caption = format!(
+        "{}unavailable: longest time without a response; recovered: start of the first 100 ms with normal throughput{}. {}{}",
+        if has_one_load { format!("Load {load}; ") } else { String::new() },
+        if is_cut_off { "; ≥: cut off by the next fault or the end of the window" } else { "" },
+        if has_failures { "" } else { "No operation failed. " },
+        super::conditions(cells)
+    );
+    let expendable = Vec::from_iter(COLUMNS[ESSENTIAL_COLUMNS..].iter().rev().map(|it| it.heading));
+    Some(super::narrowed(table.layout(caption), &expendable, cells, form.width))
+}
+
+fn entry(fault: &Fault<'_>, quantity: &Quantity) -> Entry {
+    let is_recovery = quantity.metric() == RECOVERED;
+    match fault.figure(quantity) {
+        None => number(if is_recovery && fault.can_recover() { "no" } else { ABSENT }),
+        Some(_) if is_recovery && fault.median(quantity) == Some(0.0) && !fault.is_lower_bound(quantity) => {
+            number("at once")
+        }
+        Some(entry) => number(entry.value),
+    }
+}

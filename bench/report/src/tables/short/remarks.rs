@@ -1,0 +1,64 @@
+//! What a reader of the short table must also know.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use super::names;
+use crate::analysis::{causes::causes, configurations::configurations, objective::Objective};
+use crate::format::origin::Origin;
+use crate::tables::{notes::disturbances, server, usage};
+use crate::{Cell, Reason, Validity};
+
+const REMARKS_MAX: usize = 3;
+
+/// The most important remarks, each of which is a sentence or two.
+pub(crate) fn remarks(all: &[Cell]) -> Vec<String> {
+    let cells = &super::plain(all);
+    let remarks = [
+        doubts(cells),
+        usage::bottleneck(cells),
+        server::sentence(cells),
+        longest_tail(cells),
+        disturbances(cells),
+    ];
+    remarks.into_iter().flatten().take(REMARKS_MAX).collect()
+}
+
+/// Explains the most frequent reason, and names the others. The steps of a search may overload a system on purpose, and do not count.
+fn doubts(cells: &[Cell]) -> Option<String> {
+    let fixed = Vec::from_iter(cells.iter().filter(|cell| Objective::of(cell).is_none()));
+    let doubted = Vec::from_iter(fixed.iter().filter(|cell| cell.validity != Validity::Valid));
+    let mut counts = BTreeMap::<Reason, usize>::new();
+    for reason in doubted.iter().flat_map(|cell| &cell.reasons) {
+        *counts.entry(*reason).or_default() += 1;
+    }
+    let mut reasons = Vec::from_iter(counts.keys().copied());
+    reasons.sort_by_key(|reason| Reverse(counts[reason]));
+    let (first, others) = reasons.split_first()?;
+    let others = Vec::from_iter(others.iter().map(|reason| reason.name()));
+    let others = if others.is_empty() { String::new() } else { format!("; also {}", others.join(", ")) };
+    let has_invalid = doubted.iter().any(|cell| cell.validity == Validity::Invalid);
+    Some(format!(
+        "{} in {} of {} {}s: {} ({}){others}.",
+        if has_invalid { "Suspect or INVALID" } else { "Suspect" },
+        doubted.len(),
+        fixed.len(),
+        Origin::of(cells).noun(),
+        first.meaning(),
+        first.name()
+    ))
+}
+
+/// The causes of the table's p99 that is furthest above its median. Those of a single row are in the conclusion.
+fn longest_tail(cells: &[Cell]) -> Option<String> {
+    let (all, _) = configurations(cells);
+    if all.len() < 2 || super::has_faults(cells) {
+        return None;
+    }
+    let length = |cell: &Cell| Some(cell.response_ns.p99? / cell.response_ns.p50?.max(1));
+    let explained = names::of_configurations(&all)
+        .into_iter()
+        .filter_map(|(name, it)| Some((name, causes(it.open.as_ref()?.cells.clone())?)));
+    let (name, (_, causes)) = explained.max_by_key(|(_, (cell, _))| length(cell))?;
+    Some(format!("Long tail of {}: {causes}.", name.text()))
+}
