@@ -5,6 +5,7 @@ pub mod check;
 pub mod clean;
 pub mod cli;
 pub mod journal;
+pub(crate) mod list;
 pub(crate) mod predict;
 pub mod results;
 pub(crate) mod run;

@@ -12,6 +12,7 @@
 //! | [`workloads`] | operations, last reads, check and probe of each workload |
 //! | [`cluster`] | the processes under test, and what they use |
 //! | [`hosts`] | other host machines, for replicas and load generators |
+//! | `list` | `qlab list`: the names of systems, plans, options, faults and metrics |
 //! | [`clean`] | `qlab clean`: removes the keys that a killed run has left in a cluster |
 //! | [`ab`] | `qlab ab`: whether a version is slower than another |
 //! | [`results`] | `qlab report`, `compare`, `trend`, `results validate`: stored runs |

@@ -61,6 +61,7 @@ fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
             predict::validation::run(&args)
         }
         Verb::Run(_) | Verb::Capacity(_) | Verb::Predict(_) => commands::run::run(Some(verb)),
+        Verb::List(args) => commands::list::run(&args),
         Verb::Clean(args) => clean::run(&args),
         Verb::Ab(args) => Ok(ab::run(&args).unwrap_or_else(|error| {
             console::fail(&error);
@@ -136,7 +137,7 @@ fn examine(args: &DoctorArgs) -> anyhow::Result<ExitCode> {
     print_result(&found, args.json, |found| found.iter().map(table).collect())?;
     rules.iter().for_each(|rules| console::note(format!("the firewalls lack these rules:{rules}")));
     console::note(match survey::write(&agents, &args.out) {
-        Ok(path) => format!("to predict for these host machines: qlab predict --cluster {}", path.display()),
+        Ok(path) => format!("to predict for these hosts: qlab predict --cluster {}", path.display()),
         Err(error) => format!("no cluster file was written: {error:#}"),
     });
     Ok(ExitCode::SUCCESS)

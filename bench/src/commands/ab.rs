@@ -74,10 +74,16 @@ const IDLE: Stage<'_> = Stage {
 /// With 128 clients, the largest values just fit into the limit of the load generator for unanswered requests.
 const CLIENTS_MAX: u64 = 128;
 
+const SHORT: &str = "\
+Examples:
+  qlab ab main --turns                 a git revision against this program
+  qlab ab HEAD~1 HEAD --turns          two git revisions; both are built first
+  qlab ab main --turns 100ms -- quick  the same for each row of a plan";
+
 const EXAMPLES: &str = "\
 The answer is FASTER, SLOWER, SAME or CANNOT TELL. A change counts if its
 confidence interval excludes 0 and it exceeds 2 %. SAME and FASTER need a loss
-of 5 % to be ruled out, and state the worst change of each figure. A p99 that
+of 5 % to be ruled out, and state the worst change of each metric. A p99 that
 rises by half is SLOWER, and so is a version that alone does not keep up.
 
 With --turns, the versions take the load in short turns. Throughput, median
@@ -92,9 +98,8 @@ it needs 5 % more syncs, messages or CPU time, or a 50 % higher p50.
 Examples:
   qlab ab main --turns                 a git revision against this program
   qlab ab main --turns 100ms -- quick  the same for each row of a plan
-  qlab ab v1 HEAD                      two git revisions; both are built first
-  qlab ab old/qlab target/release/qlab two programs
-  qlab ab ./old.py ./new.py --system maelstrom
+  qlab ab HEAD~1 HEAD                  two git revisions; both are built first
+  qlab ab scripts/raft-node.py scripts/raft-node.py --system maelstrom
   qlab ab main HEAD --system pbft --rounds 12
   qlab ab main HEAD -- --value-bytes 4096 --read-fraction 0.5
 
@@ -104,28 +109,28 @@ interrupt, 3 for CANNOT TELL or an unknown verdict.";
 
 /// Flags of `ab`.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = SHORT, after_long_help = EXAMPLES)]
 pub struct AbArgs {
     /// The old version: a git revision, or the path of a program qlab. With --system maelstrom, the command of a node.
     pub old: String,
     /// The new version [default: this program].
     pub new: Option<String>,
     /// System under test [default: raft].
-    #[arg(long, value_name = "NAME", value_parser = flags::names(System::names()))]
+    #[arg(long, hide_possible_values = true, value_name = "NAME", value_parser = flags::names(System::names()))]
     pub system: Option<String>,
     /// The load of a version that runs alone, for its latency: an open loop below the capacity [default: open:1000/constant]. With --turns, any
     /// load, by default closed:128 or that of the plan.
     #[arg(long, value_parser = plain_load)]
     pub load: Option<String>,
-    /// Requests in flight while the versions share a processor, at most 128. Lower it if neither keeps up [default: 128].
-    #[arg(long, value_name = "N", conflicts_with = "turns", value_parser = flags::count_in(1..=CLIENTS_MAX))]
+    /// Requests in flight while the versions share a CPU, at most 128. Lower it if neither keeps up [default: 128].
+    #[arg(long, hide_short_help = true, value_name = "N", conflicts_with = "turns", value_parser = flags::count_in(1..=CLIENTS_MAX))]
     pub(crate) clients: Option<u64>,
     /// Number of rounds, 6 to 20. Each takes about 12 seconds. Further ones replace rounds that cannot be compared [default: 8]. With --turns,
     /// 3 to 20; by default as many as fit into two minutes, and at least 6.
     #[arg(long, value_name = "N", value_parser = flags::count_in(TURN_ROUNDS_MIN..=DIFFERENCES_MAX as u64))]
     pub rounds: Option<u64>,
     /// Duration of each measurement with --load [default: 1s]. With --turns, by default 8 turns.
-    #[arg(long, value_name = "TIME", value_parser = plain_time)]
+    #[arg(long, hide_short_help = true, value_name = "TIME", value_parser = plain_time)]
     pub measure: Option<String>,
     /// Give the versions the load in turns of this length, 200ms if none is given, and judge throughput, median latency and CPU time.
     #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "200ms", value_parser = turn)]
@@ -134,7 +139,7 @@ pub struct AbArgs {
     #[arg(long, value_name = "TIME", requires = "turns", conflicts_with = "rounds", value_parser = qlab_input::duration)]
     pub(crate) max_time: Option<Duration>,
     /// The loss that must be ruled out in each row for SAME, with --turns [default: 5% times the square root of the number of rows].
-    #[arg(long, value_name = "SHARE", requires = "turns", value_parser = resolution)]
+    #[arg(long, hide_short_help = true, value_name = "SHARE", requires = "turns", value_parser = resolution)]
     pub(crate) resolution: Option<f64>,
     /// Print one JSON object with the rows of all rounds instead of the table.
     #[arg(long)]
@@ -255,7 +260,7 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
     console::note(&what);
     if args.passes("--slo") {
         console::note(
-            "--slo decides nothing here, because the versions share a host machine: check it with qlab run",
+            "--slo decides nothing here, because the versions share a host: check it with qlab run",
         );
     }
     if let Some(turn) = args.turns {
@@ -319,7 +324,7 @@ fn report(decision: &Decision, rounds: &Rounds) -> String {
     let floors = rounds.together.iter().filter_map(|round| Metric::CpuPerOp.of(round.floor.as_ref()?));
     let drift = Spread::of(floors).map_or_else(String::new, |Spread { min, max, .. }| {
         format!(
-            "The host machine's speed varied by {:.0} %, so ratios are formed in each round.\n",
+            "The host's speed varied by {:.0} %, so ratios are formed in each round.\n",
             100.0 * (max / min - 1.0)
         )
     });

@@ -25,6 +25,12 @@ const PAGE_TITLE: &str = "Is this history linearizable?";
 
 const MIB: usize = 1 << 20;
 
+const SHORT: &str = "\
+Examples:
+  qlab check docs/examples/history.jsonl --model kv
+  qlab check docs/examples/history.edn --model cas-register --initial 0
+  qlab check docs/examples/*.jsonl --html contradictions.html";
+
 const FORMATS: &str = "\
 Formats, detected automatically, in UTF-8 or UTF-16, plain or with gzip:
   JSON lines, or a JSON array
@@ -46,10 +52,9 @@ means. A history is never valid if no operation ended in ok, or if it only
 writes.
 
 Examples:
-  qlab check history.jsonl --model kv
-  qlab check history.edn --model cas-register --initial 0 --failed-cas not-done
-  qlab check history.jsonl --field key=k,time=timestamp --ignore-field host
-  qlab check run-*/history.edn --model set --html contradictions.html
+  qlab check docs/examples/history.jsonl --model kv
+  qlab check docs/examples/history.edn --model cas-register --initial 0
+  qlab check docs/examples/*.jsonl --html contradictions.html
 
 Exit code: 0 when every history is valid. Otherwise the first that applies:
 1 when one is invalid, 2 for wrong usage or a file that cannot be read, 3 when
@@ -57,7 +62,7 @@ a verdict is unknown.";
 
 /// Flags of `check`.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = FORMATS)]
+#[command(after_help = SHORT, after_long_help = FORMATS)]
 pub struct CheckArgs {
     /// Histories, each checked separately, in one of the formats below; - is standard input.
     #[arg(required = true, value_name = "FILE", value_parser = flags::path())]
@@ -72,7 +77,7 @@ pub struct CheckArgs {
     #[arg(long, value_name = "MEANING", default_value = DIFFERED, value_parser = failed_cas())]
     pub failed_cas: FailedCas,
     /// Text in the error of a failed cas that means that the value differed, besides the usual ones; '' matches every error.
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, hide_short_help = true, value_name = "TEXT")]
     pub mismatch_error: Vec<String>,
     /// Name of a field in the files, as in time=timestamp; the fields are process, type, f, key, value, time and error.
     #[arg(long, value_name = "FIELD=NAME", value_delimiter = ',')]
@@ -81,10 +86,10 @@ pub struct CheckArgs {
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub ignore_field: Vec<String>,
     /// Number of operations that the search may try for one key; beyond it, the verdict is unknown.
-    #[arg(long, value_name = "STEPS", default_value_t = Options::default().search_steps_per_key_max, value_parser = qlab_input::count)]
+    #[arg(long, hide_short_help = true, value_name = "STEPS", default_value_t = Options::default().search_steps_per_key_max, value_parser = qlab_input::count)]
     pub budget: u64,
     /// Memory that the search may use beside the history, in MiB or with a unit; with less memory it may need a larger budget.
-    #[arg(long, value_name = "MIB", default_value_t = Options::default().search_memory_bytes_max / MIB, value_parser = mebibytes)]
+    #[arg(long, hide_short_help = true, value_name = "MIB", default_value_t = Options::default().search_memory_bytes_max / MIB, value_parser = mebibytes)]
     pub memory: usize,
     /// Print one JSON object for each history: verdict, operations, witness.
     #[arg(long)]

@@ -2,6 +2,8 @@
 
 mod help;
 pub mod manual;
+mod planning;
+mod topics;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,16 +14,15 @@ use qlab_machines::MachineKind;
 use qlab_report::Durability;
 use qlab_report::objective::Objective;
 
-use self::help::{CAPACITY_EXAMPLES, EXAMPLES, RUN_EXAMPLES};
 use crate::ab::AbArgs;
 use crate::agent::AgentArgs;
 use crate::check::CheckArgs;
 use crate::clean::CleanArgs;
-use crate::commands::predict::PredictArgs;
+use crate::commands::{list::ListArgs, predict::PredictArgs};
 use crate::common::flags::{names, path};
 use crate::common::ports::Ports;
 use crate::hosts::Hosts;
-use crate::plan::{Draft, MAIN_JOB, Plan, PlanError, RunningArgs, Scalar, System, invalid};
+use crate::plan::{RunningArgs, System};
 use crate::results::{CompareArgs, TrendArgs, condition};
 use crate::sim::SimArgs;
 use crate::study::StudyArgs;
@@ -33,12 +34,10 @@ pub const OUT: &str = "qlab-results";
 const SEARCH_WARMUP: &str = "1s";
 const SEARCH_MEASURE: &str = "2s";
 const SEARCH_ROUNDS: &str = "4";
-/// The default rounds of flags that name several systems: with one round, a ratio has no range.
-const COMPARED_ROUNDS: i64 = 3;
 
-/// A benchmark laboratory for replication protocols: every measurement comes with a verdict on correctness.
+/// Benchmarks replication protocols, and checks every run for correctness.
 #[derive(Debug, Parser)]
-#[command(name = "qlab", version, after_help = EXAMPLES)]
+#[command(name = "qlab", version, after_help = help::SHORT, after_long_help = help::LONG)]
 pub struct Cli {
     /// The command; without one, the plan comparison runs.
     #[command(subcommand)]
@@ -48,26 +47,28 @@ pub struct Cli {
 /// The verbs of `qlab`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Measure systems and check their correctness, as a plan or flags describe.
+    /// Measure systems, and check their histories.
     Run(Box<RunArgs>),
-    /// Find the highest rate at which systems keep a latency objective.
+    /// Find the highest rate within a latency SLO.
     Capacity(Box<CapacityArgs>),
-    /// Predict a run on machines that you do not have: the real code in virtual time.
+    /// Predict a run on other machines: the real code in virtual time.
     Predict(Box<PredictArgs>),
-    /// Remove the keys that a killed run has left in a cluster that already runs.
+    /// List systems, plans, options, faults and metrics.
+    List(ListArgs),
+    /// Remove the keys that a killed run left in an existing cluster.
     Clean(Box<CleanArgs>),
-    /// Measure whether a new version is slower than an old one, in alternation on this host machine.
+    /// Measure whether a new version is slower than an old one.
     Ab(AbArgs),
-    /// Compare the cells that two finished runs have in common.
+    /// Compare two stored runs, or those of two git revisions.
     Compare(CompareArgs),
-    /// Show the figures of a plan over the git commits that stored its runs.
+    /// Show a plan's metrics over the git history.
     Trend(TrendArgs),
-    /// Print the tables of a stored run and make its page, export its charts and tables, or print a stored study.
+    /// Print the full tables of a stored run or study, or export them.
     Report {
         /// Folder of the run, which may be unfinished, or file of the study.
         #[arg(value_name = "RUN", value_parser = path())]
         stored: PathBuf,
-        /// Show the page in a browser.
+        /// Show the report in a browser.
         #[arg(long, conflicts_with = "export")]
         open: bool,
         /// Instead, write each chart into this folder as an SVG for one column of a paper, and the tables as CSV, Markdown and LaTeX.
@@ -77,18 +78,18 @@ pub enum Verb {
         #[arg(long, value_name = "NAME=VALUE", requires = "export", value_parser = condition)]
         only: Vec<(String, String)>,
     },
-    /// Test a system in simulations with random faults; each is reproducible by its seed.
+    /// Test a system in seeded simulations with random faults.
     Sim(SimArgs),
-    /// Test logical clocks, replicated data types or the spread of gossip against what is known to be true.
+    /// Test logical clocks, CRDTs or gossip against known results.
     Study(StudyArgs),
     /// Check whether a recorded history is linearizable.
     Check(CheckArgs),
-    /// Inspect a replica's journal.
+    /// Inspect a replica's journal (write-ahead log).
     #[command(subcommand)]
     Journal(JournalVerb),
-    /// Test whether this host machine is suitable for measurements, and advise what to change.
+    /// Check whether this machine suits measurements.
     Doctor(DoctorArgs),
-    /// Update the generated blocks of README.md and of the documents in results, and the charts, from the committed runs.
+    /// Update the README's and results' tables from the stored runs.
     Book(BookArgs),
     /// Work with folders of results.
     #[command(subcommand)]
@@ -100,7 +101,7 @@ pub enum Verb {
     },
     /// Print the manual page.
     Man,
-    /// Run replicas and load generators on this host machine, on orders from standard input; the laboratory starts these processes
+    /// Run replicas and load generators on this host, on orders from standard input; the laboratory starts these processes
     /// itself.
     #[command(hide = true)]
     Agent(AgentArgs),
@@ -134,12 +135,12 @@ pub enum Verb {
 
 /// Flags of `run`.
 #[derive(Args, Clone, Debug, Default)]
-#[command(after_help = RUN_EXAMPLES)]
+#[command(after_help = help::RUN_SHORT, after_long_help = help::RUN_LONG, mut_args(topics::of_run))]
 pub struct RunArgs {
-    /// A plan's name, or the path of a .toml file.
+    /// A plan from qlab list plans, or the path of a .toml file.
     pub plan: Option<String>,
-    /// Systems under test; may be given several times.
-    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = names(System::names()))]
+    /// Systems under test, which qlab list systems shows; may be given several times.
+    #[arg(long, hide_possible_values = true, value_name = "NAME,…", value_delimiter = ',', value_parser = names(System::names()))]
     pub system: Vec<String>,
     /// How requests arrive; several loads, separated by commas, make a row each; see below [default: closed:64].
     #[arg(long)]
@@ -148,7 +149,7 @@ pub struct RunArgs {
     #[arg(long, value_name = "FAULTS")]
     pub faults: Option<String>,
     /// What every measurement must keep, such as p99=10ms, failed=0, failed=0.1%, throughput=20k, unavailable=1s or messages/op=30,
-    /// separated by commas. The exit code is 1 if a row misses one of them, lacks its figure or is INVALID.
+    /// separated by commas. The exit code is 1 if a row misses one of them, lacks its metric or is INVALID.
     #[arg(long, value_name = "OBJECTIVE,…")]
     pub slo: Vec<String>,
     /// The other parameters of the cell.
@@ -164,12 +165,12 @@ pub struct RunArgs {
 
 /// Flags of `capacity`.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = CAPACITY_EXAMPLES)]
+#[command(after_help = help::CAPACITY_SHORT, after_long_help = help::CAPACITY_LONG, mut_args(topics::of_capacity))]
 pub struct CapacityArgs {
-    /// Systems under test [default: unreplicated raft].
-    #[arg(value_name = "SYSTEM", value_delimiter = ',', value_parser = names(System::names()))]
+    /// Systems under test, which qlab list systems shows [default: unreplicated raft].
+    #[arg(hide_possible_values = true, value_name = "SYSTEM", value_delimiter = ',', value_parser = names(System::names()))]
     pub systems: Vec<String>,
-    /// The latency objective: a quantile, such as p50, p95 or p99.9, and its longest time. Append +visible=TIME to change the bound
+    /// The latency SLO: a quantile, such as p50, p95 or p99.9, and its longest time. Append +visible=TIME to change the bound
     /// of the p99 of visibility, which is 1s. Bounds of the result may follow after commas, such as capacity=20k,overload=0.8,drained=1s.
     #[arg(long, value_name = "QUANTILE=TIME", default_value = "p99=50ms", value_parser = objective_and_bounds)]
     pub slo: (Objective, Option<String>),
@@ -229,8 +230,8 @@ pub struct CellArgs {
     /// What an operation does if its lock is held: queue waits for it, try ends without it [default: queue].
     #[arg(long, value_name = "HOW,…")]
     pub(crate) acquire: Vec<String>,
-    /// Option of a protocol, such as raft.batching=true,false; each value makes a row of that system; may be given several times. An
-    /// unknown name lists all.
+    /// Option of a protocol, such as raft.batching=true,false; each value makes a row of that system; may be given several times.
+    /// qlab list options shows all.
     #[arg(long, value_name = "SYSTEM.OPTION=VALUE,…")]
     pub option: Vec<String>,
     /// Number of replicas, 1 to 63, or a range such as 3..15. Of several, a system skips those that it cannot have [default: 3, for a Byzantine protocol 4]; the unreplicated server always has one.
@@ -277,7 +278,7 @@ pub struct CellArgs {
     /// Interval whose arrivals an open loop sends together, on one connection; the wait counts as latency [default: 0].
     #[arg(long, value_name = "MICROSECONDS")]
     pub(crate) gather_us: Option<String>,
-    /// Time for which idle replicas look for news before they sleep; each needs a processor of its own [default: 0].
+    /// Time for which idle replicas look for news before they sleep; each needs a CPU of its own [default: 0].
     #[arg(long, value_name = "MICROSECONDS")]
     pub spin_us: Option<String>,
     /// Largest datagram of the built-in systems, 1200 to 8952; with 1452, loopback has those of Ethernet [default: 6000 on loopback,
@@ -311,17 +312,17 @@ pub struct MeasurementArgs {
     /// Duration of the load before each measurement [default: 2s; qlab capacity: 1s].
     #[arg(long, value_name = "TIME")]
     pub warmup: Option<String>,
-    /// Duration of each measurement [default: 5s, or longer if the last fault ends after 3s; qlab capacity: 2s].
-    #[arg(long, value_name = "TIME")]
+    /// Duration of each measurement; alias --duration [default: 5s, or longer if the last fault ends after 3s; qlab capacity: 2s].
+    #[arg(long, alias = "duration", value_name = "TIME")]
     pub measure: Option<String>,
-    /// Number of rounds, each of which measures every cell once [default: 1; for several systems 3; qlab capacity: 4].
-    #[arg(long, value_name = "N")]
+    /// Number of rounds, each of which measures every cell (configuration) once; alias --rounds [default: 1; for several systems 3; qlab capacity: 4].
+    #[arg(long, alias = "rounds", value_name = "N")]
     pub repeats: Option<String>,
-    /// Keep the clusters of a round alive together, and give them the load in turns of this length, such as 200ms. All then meet the same
-    /// machine [default: off].
+    /// Interleave the systems: keep their clusters alive together, and load them in turns of this length, such as 200ms. Machine noise
+    /// then affects all alike [default: off].
     #[arg(long, value_name = "TIME|off")]
     pub(crate) turns: Option<String>,
-    /// Add rounds until the 95 % interval of every ratio is within this share, such as 5%; implies --turns 200ms. Without ratios,
+    /// Add rounds until the 95% CI of every ratio is within this share, such as 5%; implies --turns 200ms. Without ratios,
     /// it applies to capacities.
     #[arg(long, value_name = "SHARE")]
     pub(crate) precision: Option<String>,
@@ -337,20 +338,20 @@ pub struct MeasurementArgs {
     /// Most operations per second that any load offers: a search ends there, and a higher or closed load is refused [default: no limit].
     #[arg(long, value_name = "RATE", value_parser = qlab_input::rate)]
     pub max_rate: Option<f64>,
-    /// Host machines: names separated by commas, a file with one in each line, or a .toml file. Each replica needs one, but clocks and the plan gossip share them.
+    /// Hosts: names separated by commas, a file with one in each line, or a .toml file. Each replica needs one, but clocks and the plan gossip share them.
     /// Load generators share those after the replicas', or run on this one if there are none [default: everything runs on this one].
     #[arg(long, value_name = "NAMES|FILE")]
     pub hosts: Option<String>,
     /// Command that starts a command on {host} and connects its standard input and output [default: ssh without passwords].
     #[arg(long, value_name = "COMMAND", requires = "hosts")]
     pub launcher: Option<String>,
-    /// Range of the ports that the host machines use, such as 7000-7100 [default: any].
+    /// Range of the ports that the hosts use, such as 7000-7100 [default: any].
     #[arg(long, value_name = "FIRST-LAST", requires = "hosts")]
     pub(crate) ports: Option<Ports>,
-    /// Longest wait for a host machine, at the start and after its connection has broken [default: 5m].
+    /// Longest wait for a host, at the start and after its connection has broken [default: 5m].
     #[arg(long, value_name = "TIME", value_parser = qlab_input::duration)]
     pub(crate) wait_for_hosts: Option<Duration>,
-    /// Continue the interrupted run in this folder, with the flags of its first command. Build, plan and host machines must be the same.
+    /// Continue the interrupted run in this folder, with the flags of its first command. Build, plan and hosts must be the same.
     #[arg(long, value_name = "RUN", value_parser = path(), conflicts_with = "follow")]
     pub(crate) resume: Option<PathBuf>,
     /// Folder for the results. The repository's folder results holds the published runs, from which qlab book makes its tables.
@@ -359,9 +360,12 @@ pub struct MeasurementArgs {
     /// Show throughput, latency, leader and faults of each second of a measurement: as a chart on a terminal, as lines elsewhere.
     #[arg(long)]
     pub live: bool,
-    /// Show the page of the run in a browser: report.html in its folder.
+    /// Show the report of the run in a browser: report.html in its folder.
     #[arg(long)]
     pub open: bool,
+    /// Print the full tables, with every metric, instead of one row for each system or setting.
+    #[arg(long)]
+    pub(crate) all: bool,
     /// Print one JSON object instead of the table.
     #[arg(long)]
     pub json: bool,
@@ -404,16 +408,16 @@ pub struct InspectArgs {
 /// Flags of `doctor`.
 #[derive(Args, Clone, Debug)]
 pub struct DoctorArgs {
-    /// Test these host machines instead, as qlab run reaches them, and the network between them.
+    /// Test these hosts instead, as qlab run reaches them, and the network between them.
     #[arg(long, value_name = "NAMES|FILE")]
     pub hosts: Option<String>,
     /// Command that starts a command on {host} and connects its standard input and output [default: ssh without passwords].
     #[arg(long, value_name = "COMMAND", requires = "hosts")]
     pub launcher: Option<String>,
-    /// Range of the ports that the host machines use, such as 7000-7100 [default: any].
+    /// Range of the ports that the hosts use, such as 7000-7100 [default: any].
     #[arg(long, value_name = "FIRST-LAST", requires = "hosts")]
     pub(crate) ports: Option<Ports>,
-    /// Longest wait for a host machine [default: 5m].
+    /// Longest wait for a host [default: 5m].
     #[arg(long, value_name = "TIME", value_parser = qlab_input::duration)]
     pub(crate) wait_for_hosts: Option<Duration>,
     /// Print one JSON object instead of the table.
@@ -450,155 +454,12 @@ pub enum ResultsVerb {
         #[arg(value_parser = path())]
         dir: PathBuf,
     },
-    /// Say whether the host machine disturbed runs too much to publish them. The exit code is 3 if a run is rejected.
+    /// Say whether the host disturbed runs too much to publish them. The exit code is 3 if a run is rejected.
     Witness {
         /// A folder that was given to --out, or the folder of one run.
         #[arg(value_parser = path())]
         dir: PathBuf,
     },
-}
-
-impl RunArgs {
-    /// The run without any flag.
-    pub fn quick() -> Self {
-        let measurement = MeasurementArgs { out: OUT.into(), ..MeasurementArgs::default() };
-        Self { measurement, ..Self::default() }
-    }
-
-    /// The run of the program without arguments.
-    pub fn main_job() -> Self {
-        Self { plan: Some(MAIN_JOB.to_owned()), ..Self::quick() }
-    }
-
-    /// The plan that these flags describe.
-    pub fn plan(&self) -> Result<Plan, PlanError> {
-        let (lists, singles) = (self.list_flags(), self.cell_flags());
-        let describes_cell = self.plan.is_none() && self.has_cell_flags();
-        let mut draft = match &self.plan {
-            Some(plan) => Plan::draft(plan)?,
-            None if describes_cell => one_cell(self.faults.is_some(), self.cell.program.is_some()),
-            None => Plan::draft("quick")?,
-        };
-        lists.into_iter().try_for_each(|(key, lists)| draft.set_lists(key, lists))?;
-        for (key, text) in singles.into_iter().chain(self.plan_flags()) {
-            draft.set(key, vec![Scalar::Text(text.clone())]);
-        }
-        if !self.system.is_empty() {
-            draft.drop_foreign_switches()?;
-        }
-        if describes_cell && draft.compares_systems() && self.measurement.repeats.is_none() {
-            draft.assume("rounds", vec![Scalar::Integer(COMPARED_ROUNDS)]);
-        }
-        self.cell.option.iter().try_for_each(|option| draft.set_option(option))?;
-        if let Some(faults) = &self.faults
-            && self.plan.as_deref().is_some_and(Plan::is_built_in)
-        {
-            if self.system.is_empty() {
-                draft.keep_systems_that_take(faults);
-            }
-            if self.measurement.measure.is_none() {
-                draft.grow_window_for(faults);
-            }
-        }
-        if draft.lacks_sites()
-            && let Some(hosts) = self
-                .measurement
-                .hosts()
-                .map_err(|error| invalid("--hosts".to_owned(), &format!("{error:#}")))?
-            && let Some(sites) = hosts.sites()
-        {
-            draft.take_sites(&sites)?;
-        }
-        let mut plan = draft.finish()?;
-        if self.measurement.hosts.is_none() && plan.points.iter().any(|point| point.sites.are_real()) {
-            let reason =
-                "the sites of this plan are those of host machines: pass the hosts file that names them";
-            return Err(invalid("--hosts".to_owned(), reason));
-        }
-        self.running.apply(&mut plan).map_err(|reason| invalid("--endpoints".to_owned(), &reason))?;
-        let limited = self.measurement.max_rate.map_or(Ok(()), |max_per_s| plan.limit_rates(max_per_s));
-        limited.map_err(|reason| invalid("--max-rate".to_owned(), &reason))?;
-        Ok(plan)
-    }
-
-    /// Whether any flag describes a cell.
-    pub(crate) fn has_cell_flags(&self) -> bool {
-        !(self.list_flags().is_empty() && self.cell_flags().is_empty() && self.cell.option.is_empty())
-    }
-
-    /// The given flags that describe a cell with a list, by the plan's keys.
-    fn list_flags(&self) -> Vec<(&'static str, &Vec<String>)> {
-        let cell = &self.cell;
-        let flags = [
-            ("system", &self.system),
-            ("replicas", &cell.replicas),
-            ("tolerate", &cell.tolerate),
-            ("groups", &cell.groups),
-            ("key_distribution", &cell.key_distribution),
-            ("read_fraction", &cell.read_fraction),
-            ("delete_fraction", &cell.delete_fraction),
-            ("acquire", &cell.acquire),
-            ("slo", &self.slo),
-            ("value_bytes", &cell.value_bytes),
-            ("workload", &cell.workload),
-            ("load", &self.load),
-            ("connections", &cell.connections),
-            ("client_timeout_ms", &cell.client_timeout_ms),
-            ("datagram_bytes", &cell.datagram_bytes),
-            ("congestion", &cell.congestion),
-            ("client_site", &cell.client_site),
-            ("leader_site", &cell.leader_site),
-        ];
-        flags.into_iter().filter(|(_, lists)| !lists.is_empty()).collect()
-    }
-
-    /// The given flags that describe a cell with one value.
-    fn cell_flags(&self) -> Vec<(&'static str, &String)> {
-        let cell = &self.cell;
-        given([
-            ("program", &cell.program),
-            ("machine", &cell.machine),
-            ("durability", &cell.durability),
-            ("keys", &cell.keys),
-            ("pack", &cell.pack),
-            ("gather_us", &cell.gather_us),
-            ("spin_us", &cell.spin_us),
-            ("generators", &cell.generators),
-            ("sites", &cell.sites),
-            ("distances", &cell.distances),
-            ("faults", &self.faults),
-        ])
-    }
-
-    /// The given flags that describe the whole plan.
-    fn plan_flags(&self) -> Vec<(&'static str, &String)> {
-        let MeasurementArgs { warmup, measure, repeats, seed, turns, precision, max_time, .. } =
-            &self.measurement;
-        given([
-            ("warmup", warmup),
-            ("measure", measure),
-            ("rounds", repeats),
-            ("seed", seed),
-            ("turns", turns),
-            ("precision", precision),
-            ("max_time", max_time),
-        ])
-    }
-}
-
-fn given<'a>(
-    flags: impl IntoIterator<Item = (&'static str, &'a Option<String>)>,
-) -> Vec<(&'static str, &'a String)> {
-    flags.into_iter().filter_map(|(key, text)| Some((key, text.as_ref()?))).collect()
-}
-
-/// A plan made of flags measures Raft or the user's program, and without faults also its floor, unless the flags name systems.
-fn one_cell(has_faults: bool, has_program: bool) -> Draft {
-    let mut draft = Draft::one_cell();
-    let system = if has_program { System::PROGRAM } else { System::DEFAULT };
-    let systems: &[System] = if has_faults { &[system] } else { &[system.floor(), system] };
-    draft.assume("system", systems.iter().map(|system| Scalar::Text(system.name().to_owned())).collect());
-    draft
 }
 
 #[cfg(test)]

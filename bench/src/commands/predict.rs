@@ -23,9 +23,15 @@ use crate::plan::{Plan, Point, without};
 /// The longest round trip that the default timeouts of protocols suit.
 const NEAR_MAX: Duration = Duration::from_millis(40);
 
+const SHORT: &str = "\
+Examples:
+  qlab predict --system raft,pbft --tolerate 1,2 --load closed:1024
+  qlab predict --system raft --cluster cloud --load capacity:p99=10ms
+  qlab predict --system raft --cluster cloud --load closed:256 --what-if";
+
 const EXAMPLES: &str = "\
 The replicas, QUIC, the journal and the load generator run in virtual time. Each
-thread is charged the time that its work takes, converted to a named processor.
+thread is charged the time that its work takes, converted to a named CPU.
 Plans, loads and faults are those of qlab run: see its help. Without a plan, the
 defaults are one round and 300ms of warm-up (2s with sites), and without faults
 a window of 1s.
@@ -33,7 +39,7 @@ a window of 1s.
 Clusters:
   reference  a machine for each replica, 10 Gbit/s, 100µs; all costs are fixed
   lan        the same with the disk of this machine
-  cloud      three zones and network disks, from the published figures of AWS
+  cloud      three zones and network disks, from the published numbers of AWS
   here       this machine as it is, with everything shared
   FILE       see docs/how-to/predict.md; each prediction keeps its cluster.toml,
              and qlab doctor --hosts writes one
@@ -42,12 +48,12 @@ Examples:
   qlab predict --system raft,pbft --tolerate 1,2 --load closed:1024
   qlab predict --system raft --cluster cloud --load capacity:p99=10ms
   qlab predict --system raft --cluster cloud --load closed:256 --what-if
-  qlab predict headline-faults --cluster mine.toml
+  qlab predict headline-faults --cluster reference
   qlab predict --validate --system raft --hosts a,b,c,d";
 
 /// Flags of `predict`.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = SHORT, after_long_help = EXAMPLES)]
 pub struct PredictArgs {
     /// The machines: reference, lan, cloud, here, or the path of a .toml file [default: lan; with --validate, the machines as they are found].
     #[arg(long, value_name = "NAME|FILE")]

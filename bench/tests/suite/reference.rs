@@ -80,14 +80,41 @@ fn code(names: impl IntoIterator<Item: std::fmt::Display>) -> String {
     names.into_iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
 }
 
+/// `capacity` and `predict` have the flags of `run` only where they differ.
 fn commands() -> String {
-    let section = |command: clap::Command| {
-        let name = command.get_bin_name().unwrap_or(command.get_name()).to_owned();
-        let help = command.term_width(100).render_help().to_string();
-        let lines: Vec<&str> = help.trim_end().lines().map(str::trim_end).collect();
-        format!("## {name}\n\n```text\n{}\n```\n", lines.join("\n"))
+    let all = manual::commands();
+    let run = all.iter().find(|command| command.get_name() == "run").unwrap();
+    let is_of_run = |flag: &clap::Arg| {
+        run.get_arguments().any(|it| it.get_long() == flag.get_long() && long_help(it) == long_help(flag))
     };
-    manual::commands().into_iter().map(section).collect::<Vec<_>>().join("\n")
+    let section = |command: &clap::Command| {
+        let name = command.get_bin_name().unwrap_or(command.get_name());
+        let shares_flags = ["capacity", "predict"].contains(&command.get_name());
+        let shown = |flag: clap::Arg| {
+            let (is_hidden, help) =
+                (flag.is_hide_set() || shares_flags && is_of_run(&flag), long_help(&flag));
+            flag.hide(is_hidden).hide_short_help(false).help(help).long_help(None::<&str>)
+        };
+        // The short form has no blank line between flags.
+        let below = command.get_after_long_help().or(command.get_after_help()).cloned();
+        let mut whole = command.clone().mut_args(shown).term_width(100);
+        if let Some(below) = below {
+            whole = whole.after_help(below);
+        }
+        let help = whole.render_help().to_string();
+        let lines: Vec<&str> = help.trim_end().lines().map(str::trim_end).collect();
+        let shared = if shares_flags {
+            "It also has the flags of [`qlab run`](#qlab-run) that describe and measure a cell.\n\n"
+        } else {
+            ""
+        };
+        format!("## {name}\n\n{shared}```text\n{}\n```\n", lines.join("\n"))
+    };
+    all.iter().map(section).collect::<Vec<_>>().join("\n")
+}
+
+fn long_help(flag: &clap::Arg) -> String {
+    flag.get_long_help().or(flag.get_help()).map(ToString::to_string).unwrap_or_default()
 }
 
 fn systems() -> String {
@@ -116,7 +143,7 @@ fn keys(keys: &[&str]) -> String {
         let flag = flag(key);
         match run.get_arguments().find(|argument| argument.get_long() == flag.strip_prefix("--")) {
             Some(argument) => {
-                let help = argument.get_help().unwrap().to_string();
+                let help = long_help(argument);
                 let words = [
                     "; see below",
                     "; may be given several times, for one row each",

@@ -35,11 +35,11 @@ impl Decision {
         let deciding = figures.iter().filter(|figure| figure.change.decides());
         let mut answers = Vec::from_iter(deciding.map(|figure| (figure.change.answer(), figure.in_words())));
         if !figures.iter().any(|figure| figure.change.role == Role::Primary) {
-            answers.push((Answer::CannotTell, "the processor time of an operation is unknown.".to_owned()));
+            answers.push((Answer::CannotTell, "the CPU time of an operation is unknown.".to_owned()));
         }
         answers.extend(all().find_map(untested).map(|gap| (Answer::CannotTell, gap)));
         let (answer, mut reason) = rule::decide(&answers, figures.iter().map(|figure| &figure.change))
-            .expect("the primary figure has an answer, or is unknown");
+            .expect("the primary metric has an answer, or is unknown");
         if let replaced @ 1.. = all().filter(|round| !round.new_keeps_up()).count() {
             reason +=
                 &format!(" Rounds that were replaced because the new version did not keep up: {replaced}.");
@@ -109,7 +109,7 @@ fn by_overload(rounds: &[Round]) -> Option<(Answer, String)> {
         reason = format!("{reason} {}: {}.", failure.name(), failure.meaning());
     }
     if answer == Answer::CannotTell {
-        reason += " This host machine may be too slow or too busy for that load.";
+        reason += " This host may be too slow or too busy for that load.";
     }
     Some((answer, reason))
 }

@@ -103,7 +103,7 @@ impl Figure {
         if needed <= DIFFERENCES_MAX as f64 {
             format!(" For a change of 5 %, measure about {needed:.0} rounds.")
         } else {
-            " This host machine is too noisy for a change of 5 %: see qlab doctor.".to_owned()
+            " This host is too noisy for a change of 5 %: see qlab doctor.".to_owned()
         }
     }
 
@@ -122,10 +122,10 @@ impl Figure {
 
 /// The comparisons as a table.
 pub fn layout(figures: &[Figure]) -> Layout {
-    let caption = "together: all versions at once on one processor, with many clients; alone: one at a time, at a low rate, \
+    let caption = "together: all versions at once on one CPU, with many clients; alone: one at a time, at a low rate, \
                   where an operation costs more, so the same work is a smaller share; idle: counted once, so its \
                   interval is only the noise. \
-                  change: new against old in the same round, with its interval of 95 %; noise: old against old. \
+                  change: new against old in the same round, with its 95% CI; noise: old against old. \
                   The first row decides, unless another one is SLOWER. The others see only large losses: see qlab ab --help.";
     Table::of(figures)
         .titled("stage", |it| word(it.stage))

@@ -103,7 +103,8 @@ pub(super) fn run(
     let comparison = Comparison {
         programs,
         flags: versions.map(|version| common.iter().cloned().chain(version.flags()).collect()),
-        window_max: (args.measure.is_none() && !args.passes("--measure")).then_some(CYCLES * turn),
+        window_max: (args.measure.is_none() && !args.passes("--measure") && !args.passes("--duration"))
+            .then_some(CYCLES * turn),
         results: results.path(),
         interrupt,
     };

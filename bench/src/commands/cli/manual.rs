@@ -18,6 +18,7 @@ fn public() -> Command {
         .version(env!("CARGO_PKG_VERSION"))
         .about(all.get_about().cloned().unwrap_or_default())
         .after_help(all.get_after_help().cloned().unwrap_or_default())
+        .after_long_help(all.get_after_long_help().cloned().unwrap_or_default())
         .subcommands(all.get_subcommands().filter(|verb| !verb.is_hide_set()).cloned())
         .disable_help_subcommand(true)
 }
@@ -56,7 +57,7 @@ pub fn page() -> io::Result<String> {
         }
         man.render_synopsis_section(&mut sections)?;
         man.render_options_section(&mut sections)?;
-        if let Some(text) = command.get_after_help() {
+        if let Some(text) = command.get_after_long_help().or(command.get_after_help()) {
             // Its tables and examples need their line breaks.
             let mut roff = Roff::new();
             roff.control("SH", ["NOTES"]).control("nf", []).text([roman(text.to_string())]).control("fi", []);

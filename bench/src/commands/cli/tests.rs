@@ -1,7 +1,7 @@
 use clap::CommandFactory;
 
 use super::*;
-use crate::plan::{Point, Subject};
+use crate::plan::{Draft, Plan, Point, Subject};
 
 fn arguments(line: &str) -> RunArgs {
     let cli = Cli::try_parse_from(line.split_whitespace()).unwrap_or_else(|error| panic!("{error}"));
@@ -26,13 +26,39 @@ fn the_command_line_is_consistent() {
 }
 
 #[test]
-fn examples_fit_a_terminal_of_80_columns() {
-    for command in std::iter::once(&Cli::command()).chain(Cli::command().get_subcommands()) {
-        let text = command.get_after_help().map_or_else(String::new, ToString::to_string);
-        for line in text.lines() {
+fn the_help_fits_80_columns_and_the_short_one_a_screen() {
+    for command in manual::commands() {
+        let texts = [command.get_after_help(), command.get_after_long_help()];
+        for line in String::from_iter(texts.into_iter().flatten().map(|text| format!("{text}\n"))).lines() {
             assert!(line.chars().count() <= 80, "{}: {line}", command.get_name());
         }
+        let short = command.term_width(80).render_help().to_string();
+        assert!(short.lines().count() <= 45, "{short}");
     }
+}
+
+#[test]
+fn every_flag_of_a_run_has_a_topic_and_ten_are_usual() {
+    for command in
+        manual::commands().iter().filter(|it| ["run", "capacity", "predict"].contains(&it.get_name()))
+    {
+        let flags = command
+            .get_arguments()
+            .filter(|it| !it.is_hide_set() && it.get_long().is_some_and(|it| it != "help"));
+        let flags = Vec::from_iter(flags);
+        for flag in &flags {
+            assert!(flag.get_help_heading().is_some(), "{flag}: add it to TOPICS");
+        }
+        if command.get_name() == "run" {
+            assert_eq!(flags.iter().filter(|it| !it.is_hide_short_help_set()).count(), 10);
+        }
+    }
+}
+
+#[test]
+fn rounds_and_duration_are_aliases() {
+    let plan = plan("qlab run --system raft --rounds 4 --duration 3s");
+    assert_eq!((plan.rounds, plan.measure.as_secs()), (4, 3));
 }
 
 #[test]

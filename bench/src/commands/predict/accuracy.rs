@@ -129,7 +129,7 @@ pub(super) fn summary(cases: &[Compared]) -> Vec<Value> {
         ("pairs 30 % apart: in the wrong order", pairs.len(), reversed, Some(0.0)),
         ("throughput: median error beyond the noise", certain_rates.len(), median(certain_rates), None),
         ("p50: median error beyond the noise", certain_p50s.len(), median(certain_p50s), None),
-        ("leader's processor time: median error", leaders.len(), median(leaders), None),
+        ("leader's CPU time: median error", leaders.len(), median(leaders), None),
     ]
     .map(row)
     .into()

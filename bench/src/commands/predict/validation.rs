@@ -132,7 +132,7 @@ fn prepare(args: &PredictArgs) -> anyhow::Result<Prepared> {
     let blueprint = args.cluster.as_deref().map(Blueprint::read).transpose().map_err(anyhow::Error::msg)?;
     ensure!(
         blueprint.iter().all(|it| it.sites == [None, None, None]),
-        "--cluster: real host machines have their own distances; remove the sites from the file"
+        "--cluster: real hosts have their own distances; remove the sites from the file"
     );
     let all = cases.len();
     cases.retain_mut(|case| match &hosts {
@@ -141,7 +141,7 @@ fn prepare(args: &PredictArgs) -> anyhow::Result<Prepared> {
     });
     ensure!(
         !cases.is_empty(),
-        "--hosts names too few host machines for any case: each replica needs one, and so do the clients"
+        "--hosts names too few hosts for any case: each replica needs one, and so do the clients"
     );
     if cases.len() < all {
         console::note(format!(
@@ -303,7 +303,7 @@ impl Bench<'_> {
         );
         if cell.reasons.contains(&Reason::MachineBusy) {
             console::note(format!(
-                "round {round}, {}, {}: other programs or a hypervisor took processor time",
+                "round {round}, {}, {}: other programs or CPU steal took CPU time",
                 point.system, case.conditions
             ));
         }

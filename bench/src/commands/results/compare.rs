@@ -15,25 +15,25 @@ use crate::common::exit::{self, FAILED, UNKNOWN};
 use crate::common::flags::path;
 
 const HELP: &str = "\
-These figures decide: throughput under closed loads, p50 and p99 under open
+These metrics decide: throughput under closed loads, p50 and p99 under open
 ones, capacity, outages, visibility, failures, and the counts of closed:1. A
-speed is compared as its ratio to the floor of the same run, which the host
+speed is compared as its ratio to the baseline of the same run, which the
 machine hardly moves. A test needs four rounds in each run, or three in turns.
 
 \"No change\" needs an interval within the threshold; otherwise the result is
-\"cannot tell\". --all shows every figure that --slo can bound.
+\"cannot tell\". --all shows every metric that --slo can bound.
 
 With --costs, it compares results/costs.csv of two revisions, or two such files.
 The exit code is then 1 if a cost rose, and 3 if one could not be compared.
 
 Exit code: 0 when every common row was tested and none is shown to be worse; 1
-when one is worse relative to the floor, in its failures, or in a count under
-closed:1; 2 when the command line is wrong; 3 when a row or a figure could not
+when one is worse relative to the baseline, in its failures, or in a count under
+closed:1; 2 when the command line is wrong; 3 when a row or a metric could not
 be tested, or when a large loss is not proven.
 
 Examples:
-  qlab compare old/cells.csv new/cells.csv
-  qlab compare --plan nightly v1.0 HEAD --markdown
+  qlab compare bench/tests/samples/runs/requests/*/*
+  qlab compare --plan headline a9cce771 HEAD --markdown  # exit code 3
   qlab compare --costs main results/costs.csv";
 
 /// Flags of `compare`.
@@ -55,7 +55,7 @@ pub struct CompareArgs {
     /// The largest change of a time or a rate that means nothing [default: 11%].
     #[arg(long, value_name = "SHARE", value_parser = qlab_input::share)]
     threshold: Option<f64>,
-    /// Show every figure, and not only one for each system.
+    /// Show every metric, and not only one for each system.
     #[arg(long)]
     all: bool,
     /// Print one JSON object instead of the table.

@@ -15,9 +15,9 @@ use crate::common::flags::path;
 
 const HELP: &str = "\
 The runs are those that commits up to HEAD have added, in any folder of results.
-Each kind of host machine has a line. A change is marked if qlab compare shows
+Each kind of host has a line. A change is marked if qlab compare shows
 it since the run before, which needs four rounds in each, and between two kinds
-of host machines a floor. A drift is a change over several runs. The answer says
+of hosts a baseline. A drift is a change over several runs. The answer says
 which runs were not compared.
 
 A run is named by the commit that it measured, if this repository has it, and
@@ -26,7 +26,7 @@ otherwise by the one that stored it. Runs of one measured commit are repeats.
 Its exit code is 0 whatever it finds: qlab compare is the guard.
 
 Examples:
-  qlab trend requests --open";
+  qlab trend headline";
 
 /// Flags of `trend`.
 #[derive(Args, Clone, Debug)]
@@ -41,7 +41,7 @@ pub struct TrendArgs {
     /// Show the page in a browser.
     #[arg(long)]
     open: bool,
-    /// Show every figure, and not only one for each system.
+    /// Show every metric, and not only one for each system.
     #[arg(long)]
     all: bool,
     /// Print one JSON object instead of the table, and write no page.

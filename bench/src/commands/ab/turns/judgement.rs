@@ -317,7 +317,7 @@ impl<'a> Judgement<'a> {
 
     pub(super) fn report(&self) -> String {
         let caption = "change: new against old in the same cycles. All intervals hold together with a confidence of 95 %. \
-                       at worst: with that confidence for its figure alone. A tail decides only if it rises by half.";
+                       at worst: with that confidence for its metric alone. A tail decides only if it rises by half.";
         let shown = Vec::from_iter(self.figures.iter().chain(self.means.iter().rev()));
         let layout = Table::of(&shown)
             .titled("row", |it| word(it.subject()))
