@@ -7,6 +7,7 @@ if (($# > 1)) || [[ ${1---check} != --check ]]; then
 usage: scripts/costs.sh [--check]
 
 Counts what an operation costs in the core of each system, writes results/costs.csv, and prints what has changed.
+It also writes the diagrams and the tables of docs/protocols.md.
 With --check it writes nothing, and fails if the table is out of date. It needs Valgrind.
 Exit code: 0, 1 for a table that is out of date or a failure, or 2 for invalid arguments.
 USAGE

@@ -8,14 +8,15 @@ use qlab_driver::{Clients, Replica};
 use qlab_kernel::client::{ANSWER_HEADER_BYTES, AnswerBuilder};
 use qlab_kernel::limits::{BURST_INPUTS_MAX, SESSIONS_MAX};
 use qlab_kernel::{
-    Batch, Input, Lsn, NodeId, NodeSet, Outgoing, Refusal, Request, Seat, SessionId, Ticket, Time, WallTime,
-    Wire,
+    Batch, Input, Lsn, Message, NodeId, NodeSet, Outgoing, Refusal, Request, Seat, SessionId, Ticket, Time,
+    WallTime, Wire,
 };
 use qlab_machines::answers::Frames;
 use qlab_machines::{Answers, Application, MachineKind};
 use qlab_system::System;
 
 use crate::keys;
+use crate::steps::{Party, Sent, Step};
 
 /// Connections of the client.
 pub(crate) const LINKS: usize = 16;
@@ -59,6 +60,9 @@ pub(crate) trait Cluster {
     fn take_answers(&mut self, take: &mut dyn FnMut(NodeId, usize, &[u8]));
 
     fn counts(&self, now: Time) -> Counts;
+
+    /// The requests, messages and syncs that the next step completes.
+    fn under_way(&self) -> Step;
 }
 
 pub(crate) struct Typed<S: System> {
@@ -169,6 +173,27 @@ impl<S: System> Cluster for Typed<S> {
     fn counts(&self, now: Time) -> Counts {
         let readings = self.nodes.iter().map(|node| node.replica.driver().core().readings(now));
         Counts { signatures: readings.filter_map(|it| it.signatures).sum(), ..self.counts }
+    }
+
+    fn under_way(&self) -> Step {
+        let mut step = Step::default();
+        for Node { id, replica, inputs, .. } in &self.nodes {
+            if inputs.iter().any(|input| matches!(input, Input::Request { .. })) {
+                step.messages.push(Sent {
+                    from: Party::Client,
+                    to: Party::Replica(*id),
+                    kind: "request".into(),
+                });
+            }
+            if replica.driver().awaited() > replica.driver().durable() {
+                step.syncs.push(*id);
+            }
+        }
+        for (from, to, frame) in &self.in_flight {
+            let message = S::Message::decode_all(frame.clone()).expect("a replica has encoded it");
+            message.visit_parts(&mut |part, _| step.messages.push(Sent::between(*from, *to, part)));
+        }
+        step
     }
 }
 

@@ -23,6 +23,7 @@ use qlab_system::{Keys, System};
 
 use crate::cluster::{Cluster, Counts, LINKS, SEED, Typed};
 use crate::keys;
+use crate::steps::{Party, Sent, Step};
 
 /// The time of a message, and of a sync.
 const STEP: Duration = Duration::from_micros(100);
@@ -113,6 +114,27 @@ impl Harness {
     pub fn run(&mut self, operations: u64) {
         let wanted = self.client.counters().completed + operations;
         self.run_until(|client| client.counters().completed >= wanted);
+    }
+
+    /// Sends what the load has outstanding, and nothing after it. Returns the steps until nothing is under way.
+    pub fn trace_operation(&mut self) -> Vec<Step> {
+        self.rest();
+        self.send();
+        let (mut steps, mut step) = (Vec::new(), self.cluster.under_way());
+        while !(step.messages.is_empty() && step.syncs.is_empty()) {
+            steps.push(step);
+            self.now = self.now + STEP;
+            self.cluster.step(self.now);
+            step = self.cluster.under_way();
+            self.cluster.take_answers(&mut |from, _, _| {
+                step.messages.push(Sent {
+                    from: Party::Replica(from),
+                    to: Party::Client,
+                    kind: "reply".into(),
+                });
+            });
+        }
+        steps
     }
 
     /// The cost since the last call, or since the load began.

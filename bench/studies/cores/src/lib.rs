@@ -14,6 +14,7 @@
 //! | `cluster` | the replicas of any system, and the frames between them |
 //! | `harness` | the client and the clock |
 //! | `keys` | the keys of systems that tolerate Byzantine replicas |
+//! | `steps` | the messages and syncs of one operation, for the diagrams of `docs/protocols.md` |
 
 #![forbid(unsafe_code)]
 
@@ -21,6 +22,7 @@ mod benchmark;
 mod cluster;
 mod harness;
 mod keys;
+mod steps;
 
 #[doc(hidden)]
 pub use benchmark::benchmark;
@@ -28,3 +30,5 @@ pub use benchmark::benchmark;
 pub use cluster::Counts;
 #[doc(hidden)]
 pub use harness::{Cost, Harness, Load, systems};
+#[doc(hidden)]
+pub use steps::{Party, Sent, Step};

@@ -1,9 +1,11 @@
-//! Writes or checks `results/costs.csv`. `scripts/costs.sh` builds and starts this program, and has its usage.
+//! Writes or checks `results/costs.csv`, and what `docs/protocols.md` shows of the cores. `scripts/costs.sh` builds and starts this program, and has its usage.
 //!
 //! Each row is a closed loop of the [`Harness`]: a warm-up, and then as many operations that count.
 
 #![expect(clippy::print_stdout, reason = "the program prints its results")]
 
+mod diagram;
+mod page;
 #[path = "../../../../../protocols/simulation/checker/tests/unsafe_counting_allocator/mod.rs"]
 mod unsafe_counting_allocator;
 mod valgrind;
@@ -104,6 +106,13 @@ fn stored() -> anyhow::Result<Vec<CostRow>> {
     CostRow::parse(&text).context(COSTS_PATH)
 }
 
+fn write_page(costs: &[CostRow]) -> anyhow::Result<()> {
+    for (path, text) in page::files(costs)? {
+        fs::write(format!("{ROOT}/{path}"), text).context(path)?;
+    }
+    Ok(())
+}
+
 fn main() -> anyhow::Result<ExitCode> {
     let arguments = Vec::from_iter(env::args().skip(1));
     match Vec::from_iter(arguments.iter().map(String::as_str))[..] {
@@ -114,7 +123,8 @@ fn main() -> anyhow::Result<ExitCode> {
                 print!("{}", CostComparison::of(&stored, &rows).text(None, false));
             }
             fs::write(format!("{ROOT}/{COSTS_PATH}"), CostRow::to_csv(&rows)).context(COSTS_PATH)?;
-            println!("Wrote {COSTS_PATH}.");
+            write_page(&rows)?;
+            println!("Wrote {COSTS_PATH}, docs/protocols.md and its diagrams.");
         }
         ["--check"] => {
             let (stored, rows) = (stored()?, table()?);
@@ -135,8 +145,15 @@ fn main() -> anyhow::Result<ExitCode> {
 
 /// It is the only test of its process, whose allocations are all counted.
 #[test]
-fn all_counts_but_instructions_are_as_stored() {
+fn the_diagrams_and_all_counts_but_instructions_are_as_stored() {
     let mut stored = stored().unwrap();
+    if env::var("QLAB_GOLDEN").is_ok_and(|mode| mode == "write") {
+        write_page(&stored).unwrap();
+    }
+    for (path, text) in page::files(&stored).unwrap() {
+        let is_current = fs::read_to_string(format!("{ROOT}/{path}")).is_ok_and(|found| found == text);
+        assert!(is_current, "{path} is out of date: run scripts/costs.sh");
+    }
     for row in &mut stored {
         row.instructions_per_op = None;
     }
