@@ -42,7 +42,7 @@ use qlab_report::{Run, Study};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::{copy_of, documents, entries, in_repository, printed_in, qlab_in, run, temp_dir};
+use crate::{End, copy_of, entries, in_repository, printed_in, qlab_in, run, shell, temp_dir};
 
 const RELEASES: [&str; 5] = ["1c894132", "43e4c8f5", "5b2630d8", "a9cce771", LAST];
 pub(crate) const LAST: &str = "5d937c44";
@@ -292,7 +292,13 @@ fn exports_keep_the_files_columns_and_values_of_recent_releases() {
 #[test]
 fn compare_and_trend_keep_the_keys_and_figures_of_recent_releases() {
     for release in RECENT {
-        let dir = documents::repository();
+        // Each of two revisions adds one of the sample runs.
+        let (dir, script) = (
+            temp_dir(),
+            "git init -q -b main .; mkdir -p results/runs; cp -R \"$1\" results/runs
+             for run in results/runs/requests/*/*; do commit $run; done",
+        );
+        shell(dir.path(), script).arg(in_repository("bench/tests/samples/runs/requests")).end().exits(0);
         for (verb, arguments) in [("compare", "--plan requests HEAD~1 HEAD"), ("trend", "requests")] {
             let printed = printed_in(dir.path(), &format!("{verb} {arguments} --json"));
             let earlier = stored(release).join(format!("json/{verb}.json"));
