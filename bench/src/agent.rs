@@ -70,10 +70,10 @@ pub(crate) const LINGER_MAX: Duration = Duration::from_secs(30);
 pub struct AgentArgs {
     /// The folder for journals.
     data: PathBuf,
-    /// The processors that replicas and load generators use, such as 0-3,8; by default all.
+    /// The CPUs that replicas and load generators use, such as 0-3,8; by default all.
     #[arg(long)]
     cores: Option<Cores>,
-    /// The address at which the others reach this host machine.
+    /// The address at which the others reach this host.
     #[arg(long)]
     address: Option<IpAddr>,
     /// The address at which it listens.

@@ -87,7 +87,7 @@ impl Host {
         let is_pattern = name.contains(['{', '}']) || name.contains(['[', ']']) && !ranges::is_ipv6(name);
         ensure!(
             !name.is_empty() && !name.starts_with('-') && name.chars().all(is_allowed) && !is_pattern,
-            "{name:?} is no name of a host machine"
+            "{name:?} is no name of a host"
         );
         Ok(Self { name: name.to_owned(), ..Self::default() })
     }
@@ -136,31 +136,31 @@ impl Hosts {
     fn check(&self) -> anyhow::Result<()> {
         ensure!(
             self.launcher.contains(PLACEHOLDER),
-            "the launcher {:?} does not contain {PLACEHOLDER}, which stands for the name of the host machine",
+            "the launcher {:?} does not contain {PLACEHOLDER}, which stands for the name of the host",
             self.launcher
         );
         words(&self.launcher)?;
         ensure!(
             !self.host.is_empty(),
-            "the hosts file names no host machine: write one in each line, or a table [[host]]"
+            "the hosts file names no host: write one in each line, or a table [[host]]"
         );
         for (place, host) in self.host.iter().enumerate() {
             let name = &host.name;
             ensure!(Host::named(name)?.name == *name, "the name {name:?} has blanks around it");
             ensure!(
                 self.host[..place].iter().all(|earlier| earlier.name != *name),
-                "host machine {name} is named twice: each replica needs one of its own"
+                "host {name} is named twice: each replica needs one of its own"
             );
             ensure!(
                 host.site.is_some() == self.host[0].site.is_some(),
-                "only one of the host machines {} and {name} names its site: name the site of all, or of none",
+                "only one of the hosts {} and {name} names its site: name the site of all, or of none",
                 self.host[0].name
             );
             if let Some(site) = &host.site {
                 let is_allowed = |c: char| c.is_alphanumeric() || "-_.".contains(c);
                 ensure!(
                     !site.is_empty() && site != CONTROLLER && site.chars().all(is_allowed),
-                    "host machine {name}: {site:?} is no name of a site: write one like us-east-1"
+                    "host {name}: {site:?} is no name of a site: write one like us-east-1"
                 );
             }
         }
@@ -177,13 +177,13 @@ impl Hosts {
         if let Some(point) = plan.points.first().filter(|_| !plan.points.iter().any(Point::can_use_hosts)) {
             let what =
                 if point.subject.is_simulated() { "a simulation".into() } else { point.system.to_string() };
-            bail!("{what} runs on one host machine only: leave --hosts out, or measure something else");
+            bail!("{what} runs on one host only: leave --hosts out, or measure something else");
         }
         for point in plan.points.iter().filter(|point| point.can_use_hosts()) {
             let (cell, system, count) = (&point.cell, point.system, self.host.len());
             ensure!(
                 point.started_replicas() as usize <= count || !point.is_service(),
-                "cell {cell:?}: {system} needs {} host machines, one for each replica, but --hosts names {count}",
+                "cell {cell:?}: {system} needs {} hosts, one for each replica, but --hosts names {count}",
                 point.processes()
             );
         }
@@ -218,7 +218,7 @@ impl Hosts {
         for agent in &agents {
             if let Some(other) = names.insert(agent.address, &agent.name) {
                 bail!(
-                    "host machines {other} and {} have the same address, {}: each replica needs a host machine of its own",
+                    "hosts {other} and {} have the same address, {}: each replica needs a host of its own",
                     agent.name,
                     agent.address
                 );
@@ -236,7 +236,7 @@ fn avoid_closed_nat(agents: &mut [Arc<Agent>]) -> anyhow::Result<()> {
         && reach::Listeners::start(agents, 0)?.between(false)?.missing_rules().is_some()
     {
         console::note(
-            "no datagrams pass between the addresses by which the host machines are named, so they use their own",
+            "no datagrams pass between the addresses by which the hosts are named, so they use their own",
         );
         for agent in agents.iter_mut().filter_map(Arc::get_mut).filter(|agent| is_guessed(agent)) {
             agent.address = agent.ready.listen;
@@ -289,9 +289,9 @@ mod tests {
 
     #[test]
     fn wrong_hosts_are_refused_with_their_name() {
-        assert!(refusal("a,b,a", None).contains("host machine a is named twice"));
+        assert!(refusal("a,b,a", None).contains("host a is named twice"));
         assert!(refusal("n{1..3}", None).contains("is no name"));
-        assert!(refusal("n[1-2],n2", None).contains("host machine n2 is named twice"));
+        assert!(refusal("n[1-2],n2", None).contains("host n2 is named twice"));
         assert!(refusal("a,,b", None).contains("\"\" is no name"));
         assert!(refusal("a,-oProxyCommand=x", None).contains("is no name"));
         assert!(refusal("a,b", Some("ssh")).contains("does not contain {host}"));

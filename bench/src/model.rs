@@ -32,7 +32,7 @@ use crate::common::calibration::Calibration;
 use crate::plan::{Placement, Point};
 
 /// What every prediction says about itself. A test compares it with the published study.
-const ACCURACY: &str = "these figures are predicted. In new cases, the median error of the throughput was 12 %, above the target of 10 %, and \
+const ACCURACY: &str = "these metrics are predicted. In new cases, the median error of the throughput was 12 %, above the target of 10 %, and \
     that of nine in ten up to 30 %, above the target of 25 %. The p50 was mostly too low, with a median error of 25 %, above the target of 20 %. \
     Repeated throughputs on lan vary by 4 %, where 3 % is wanted; those on reference by 2 %. Test the model here with qlab predict --validate";
 
@@ -53,7 +53,7 @@ impl Model {
     /// Calibrates what the file leaves out, with files in `dir`.
     pub(crate) fn calibrate(blueprint: Blueprint, dir: &Path) -> anyhow::Result<Self> {
         let calibration =
-            Calibration::measure(dir, blueprint.missing()).context("cannot calibrate this host machine")?;
+            Calibration::measure(dir, blueprint.missing()).context("cannot calibrate this host")?;
         Ok(Self::new(blueprint, calibration))
     }
 
@@ -148,7 +148,7 @@ impl Model {
             let key = qlab_timed::calibration::Work::ReferenceWork;
             found.times_ns.get(&key) == self.blueprint.processor.0.get(&key)
         });
-        let of_speed = "a speed of 1 is that of this machine in this minute: for figures that repeat, add processor = \"reference\" to the \
+        let of_speed = "a speed of 1 is that of this machine in this minute: for numbers that repeat, add processor = \"reference\" to the \
             cluster file";
         let of_speed = (follows_host && self.blueprint.name != "here").then_some(of_speed);
         [Some(ACCURACY), self.calibration.doubt(), of_speed].into_iter().flatten().map(str::to_owned)

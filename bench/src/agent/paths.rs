@@ -72,5 +72,5 @@ pub(crate) fn watch_clocks(targets: Vec<(SocketAddr, Duration)>) -> anyhow::Resu
     let is_here = targets.iter().all(|(address, _)| address.ip().is_loopback());
     let address = if is_here { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED };
     let watch = ports::udp(address.into()).and_then(|socket| ClockWatch::start(socket, targets));
-    watch.context("cannot probe the clocks of the host machines")
+    watch.context("cannot probe the clocks of the hosts")
 }

@@ -92,7 +92,7 @@ impl Remote {
                     serde_json::from_value(answer?).map_err(|error| Failure::Unknown(error.to_string()))
                 }
                 Some(Report::Lost { host, reason }) => {
-                    Err(Failure::Unknown(format!("host machine {host}: {reason}")))
+                    Err(Failure::Unknown(format!("host {host}: {reason}")))
                 }
                 _ => Err(Failure::Unknown("the agent has not answered".to_owned())),
             }
@@ -135,8 +135,6 @@ impl Steward for Remote {
 
     /// Only `qlab clean` asks that, and it uses no other host machine.
     fn runs(self: Arc<Self>, _: Naming) -> Pending<Vec<Vec<u8>>> {
-        Box::pin(std::future::ready(Err(Failure::Refused(
-            "start qlab clean on that host machine".to_owned(),
-        ))))
+        Box::pin(std::future::ready(Err(Failure::Refused("start qlab clean on that host".to_owned()))))
     }
 }

@@ -109,7 +109,7 @@ impl Started {
 fn addresses(stations: &mut Stations, node: usize, count: usize) -> anyhow::Result<Vec<SocketAddr>> {
     let listen = stations.listen(node);
     let Report::Ports(ports) = stations.ask(node, Order::FindPorts { listen, count })? else {
-        bail!("a host machine has named no ports")
+        bail!("a host has named no ports")
     };
     Ok(ports.into_iter().map(|port| stations.reached(node, (listen, port).into())).collect())
 }

@@ -199,7 +199,7 @@ impl Stations {
         let waited = Stopwatch::start();
         while self.answers.len() < count {
             self.losses.first().map_or(Ok(()), |loss| Err(anyhow!("{loss}")))?;
-            ensure!(waited.elapsed() < ANSWER_TIME_MAX, "a host machine has not answered in time");
+            ensure!(waited.elapsed() < ANSWER_TIME_MAX, "a host has not answered in time");
             self.receive(ANSWER_TIME_MAX.saturating_sub(waited.elapsed()));
         }
         Ok(std::mem::take(&mut self.answers))
@@ -312,8 +312,7 @@ impl Stations {
             }
             Report::Lost { host, reason } => {
                 let lost = |other: &Host| matches!(other, Host::There(agent, _) if agent.name == host);
-                let (place, how) =
-                    (self.hosts.iter().position(lost), format!("host machine {host}: {reason}"));
+                let (place, how) = (self.hosts.iter().position(lost), format!("host {host}: {reason}"));
                 let processes = self.processes.iter_mut().filter(|process| Some(process.host) == place);
                 processes.for_each(|process| process.end = Some(how.clone()));
                 self.losses.push(how);

@@ -51,7 +51,7 @@ impl Calibration {
             [self.processor.as_ref().map(|it| it.is_stable), self.disk.as_ref().map(|it| it.is_stable)];
         if self.is_disturbed {
             Some(
-                "the calibration lost processor time, so syncs and wake-ups may be too slow: end any other programs",
+                "the calibration lost CPU time, so syncs and wake-ups may be too slow: end any other programs",
             )
         } else {
             let advice = "this machine was too unsteady for a stable calibration: to repeat a prediction, pass the cluster.toml of its run";

@@ -22,7 +22,7 @@ pub fn note(line: impl Display) {
 pub fn fail(error: &anyhow::Error) {
     let error = format!("{error:#}");
     let advice = if error.contains("(os error 24)") {
-        "\nraise the hard limit of open files on that host machine, which `ulimit -Hn` shows, and start again"
+        "\nraise the hard limit of open files on that host, which `ulimit -Hn` shows, and start again"
     } else if error.contains("(os error 28)") {
         "\nmake space, or name a folder on another disk with --out"
     } else {

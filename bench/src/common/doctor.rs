@@ -137,7 +137,7 @@ impl Check {
 }
 
 fn processors(effective: u32) -> Check {
-    let advice = "replicas and clients share processors: compare only results of this host machine, and \
+    let advice = "replicas and clients share CPUs: compare only results of this host, and \
                   prefer CPU/op to throughput";
     Check::new("processors", format!("{effective} usable"), effective >= CPUS_MIN, advice)
 }
@@ -145,15 +145,13 @@ fn processors(effective: u32) -> Check {
 /// The processor time that other programs or a hypervisor took during the other checks.
 fn other_programs(start: Option<ProcessorTime>) -> Check {
     let share = ProcessorTime::read(&[]).zip(start).and_then(|(now, start)| now.foreign_share_since(&start));
-    let value = share.map_or_else(
-        || "unknown".to_owned(),
-        |share| format!("{:.0} % of the processor time", 100.0 * share),
-    );
+    let value =
+        share.map_or_else(|| "unknown".to_owned(), |share| format!("{:.0} % of the CPU time", 100.0 * share));
     Check::new(
         "other programs",
         value,
         share.is_some_and(|share| share <= FOREIGN_SHARE_MAX),
-        "stop them, or rows will be marked MACHINE_BUSY; time that a hypervisor withholds counts too",
+        "stop them, or rows will be marked MACHINE_BUSY; CPU steal counts too",
     )
 }
 

@@ -185,7 +185,7 @@ mod tests {
         assert_eq!(foreign(0, &[(1, 7), (2, 900)]), 0.0);
         assert_eq!(foreign(20, &[(1, 7), (2, 900)]), 0.1, "the hypervisor");
         assert_eq!(foreign(0, &[(1, 27), (3, 30)]), 0.25, "one process ran, one ended and one began");
-        assert_eq!(foreign(0, &[(1, 800)]), 0.5, "it ran on other processors, too");
+        assert_eq!(foreign(0, &[(1, 800)]), 0.5, "it ran on other CPUs, too");
         let with_syncs = at(200, 110, 0, &[(1, 27), (2, 950)]);
         assert_eq!(with_syncs.without_kernel().foreign_share_since(&start), Some(0.1));
     }

@@ -125,7 +125,7 @@ impl Agent {
 
     /// How its connection has broken or stalled since the last call, if it has.
     pub(crate) fn take_trouble(&self) -> Option<String> {
-        Some(format!("host machine {}: {}", self.name, self.link().take_trouble()?))
+        Some(format!("host {}: {}", self.name, self.link().take_trouble()?))
     }
 
     /// Waits until the connection works, and starts a new agent if necessary.
@@ -144,17 +144,13 @@ impl Agent {
             }
             wait(CONTINUE_INTERVAL);
         }
-        bail!("host machine {}: {loss}\nit was not reached again within {patience:?}{failure}", self.name)
+        bail!("host {}: {loss}\nit was not reached again within {patience:?}{failure}", self.name)
     }
 
     fn replace(&self, old: &Link, patience: Duration, interrupt: &Interrupt) -> anyhow::Result<()> {
         let link = Link::open(&self.name, self.launcher.start(&self.host, patience, interrupt)?)?;
         let [now, then] = [&link.ready, &self.ready].map(|ready| (ready.listen, ready.machine.key()));
-        ensure!(
-            now == then,
-            "host machine {} has another address or other processors than before",
-            self.name
-        );
+        ensure!(now == then, "host {} has another address or other CPUs than before", self.name);
         *lock(&self.link) = link;
         // The old agent may not have noticed the break yet, and its replicas would disturb the next measurement.
         self.ask(&Order::AwaitEnd { work: old.ready.work.clone() }).map(drop)
@@ -201,9 +197,9 @@ impl Dialogue {
             _ => ANSWER_TIME_MAX,
         };
         match self.reports.recv_timeout(timeout) {
-            Ok(Report::Lost { host, reason }) => bail!("host machine {host}: {reason}"),
+            Ok(Report::Lost { host, reason }) => bail!("host {host}: {reason}"),
             Ok(report) => Ok(report),
-            Err(_) => bail!("host machine {} has not answered after {timeout:?}", self.berth.name),
+            Err(_) => bail!("host {} has not answered after {timeout:?}", self.berth.name),
         }
     }
 }

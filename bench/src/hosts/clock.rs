@@ -128,13 +128,13 @@ impl Clocks {
 
 /// The error for a host machine whose times cannot be converted.
 #[derive(Debug, thiserror::Error)]
-#[error("host machine {} {}", .0, match .1 {
+#[error("host {} {}", .0, match .1 {
     Unbounded::Silent => "answers no probes any more",
     Unbounded::Jumped => "has a clock that jumped against another one",
 })]
 pub(crate) struct UnknownClock(String, Unbounded);
 
 fn exchanges(report: Report) -> anyhow::Result<Vec<Vec<Exchange>>> {
-    let Report::Exchanges(exchanges) = report else { bail!("a host machine has not compared the clocks") };
+    let Report::Exchanges(exchanges) = report else { bail!("a host has not compared the clocks") };
     Ok(exchanges)
 }

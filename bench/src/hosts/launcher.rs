@@ -71,7 +71,7 @@ const ADVICE: [(&str, &str); 15] = [
 const TURNED_AWAY: &str = "kex_exchange_identification";
 /// Pauses before a launcher that was turned away is started again.
 const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(2)];
-const OTHER_PROCESSOR: &str = "it has another processor than this host machine: build this commit there, and name the result as its `program` in a hosts file";
+const OTHER_PROCESSOR: &str = "it has another CPU than this host: build this commit there, and name the result as its `program` in a hosts file";
 /// Makes the shell of a host machine the agent.
 const SCRIPT: &str = include_str!("agent.sh");
 /// Marks the lines that this script writes. Login scripts may write others.
@@ -170,7 +170,7 @@ impl Launcher {
                 drop(orders);
                 let errors = output.errors();
                 launcher.kill();
-                bail!("host machine {}: {error:#}{errors}", host.name)
+                bail!("host {}: {error:#}{errors}", host.name)
             }
         }
     }
@@ -250,7 +250,7 @@ impl<'a> Starting<'a> {
         if answer.is_none() && patience > SLOW_START {
             let (name, errors) = (&self.host.name, self.output.errors());
             console::note(format!(
-                "host machine {name} has not answered yet, and is awaited for {patience:?}{errors}"
+                "host {name} has not answered yet, and is awaited for {patience:?}{errors}"
             ));
             answer = self.answer(&since, patience)?;
         }

@@ -77,7 +77,7 @@ impl Link {
             link.send(OWN_BERTH, &Order::Continue { sent_ns: monotonic_ns() });
             // A silence ends with a report, too.
             if let Report::Lost { reason, .. } = reports.recv()? {
-                bail!("host machine {host}: {reason}");
+                bail!("host {host}: {reason}");
             }
         }
         link.unsubscribe(OWN_BERTH);

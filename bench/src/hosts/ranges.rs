@@ -21,7 +21,7 @@ pub(super) fn names(entry: &str) -> anyhow::Result<Vec<String>> {
     let Some((before, rest)) = entry.split_once('[').filter(|_| !is_ipv6(entry)) else {
         return Ok(vec![entry.to_owned()]);
     };
-    let wrong = || format!("{:?} is no range of host machines: write one like n[01-04,07]", entry.trim());
+    let wrong = || format!("{:?} is no range of hosts: write one like n[01-04,07]", entry.trim());
     let (ranges, after) = rest.split_once(']').with_context(wrong)?;
     let (endings, mut names) = (names(after)?, Vec::new());
     for range in ranges.split(',').map(str::trim) {
@@ -29,11 +29,7 @@ pub(super) fn names(entry: &str) -> anyhow::Result<Vec<String>> {
         let (Ok(from), Ok(to)) = (first.parse::<u32>(), last.parse::<u32>()) else { anyhow::bail!(wrong()) };
         ensure!(from <= to, wrong());
         for number in from..=to {
-            ensure!(
-                names.len() < NAMES_MAX,
-                "{:?} has over {NAMES_MAX} host machines: name fewer",
-                entry.trim()
-            );
+            ensure!(names.len() < NAMES_MAX, "{:?} has over {NAMES_MAX} hosts: name fewer", entry.trim());
             let digits = first.len();
             names.extend(endings.iter().map(|ending| format!("{before}{number:0digits$}{ending}")));
         }

@@ -38,7 +38,7 @@ impl<'a> Listeners<'a> {
         let dialogues = Vec::from_iter(agents.iter().map(|agent| agent.dialogue()));
         let ports =
             Dialogue::ask_all(dialogues.iter().map(|it| (it, Order::Listen)))?.into_iter().map(|report| {
-                let Report::Ports(ports) = report else { bail!("a host machine has named no ports") };
+                let Report::Ports(ports) = report else { bail!("a host has named no ports") };
                 Ok(ports)
             });
         let ports: Vec<_> = ports.collect::<anyhow::Result<_>>()?;
@@ -52,7 +52,7 @@ impl<'a> Listeners<'a> {
             (it, Order::Probe(self.destinations(Some(&**from).filter(|_| !has_loops))))
         });
         let between = Dialogue::ask_all(questions)?.into_iter().map(|report| {
-            let Report::Probed(paths) = report else { bail!("a host machine has not tried its paths") };
+            let Report::Probed(paths) = report else { bail!("a host has not tried its paths") };
             Ok(paths)
         });
         Ok(Paths { agents: self.agents, between: between.collect::<anyhow::Result<_>>()? })
@@ -129,7 +129,7 @@ pub(crate) fn check(agents: &[Arc<Agent>], plan: &mut Plan) -> anyhow::Result<Op
     if of_controller.take_if(|paths| !paths.iter().all(is_open)).is_some() {
         if plan.points.iter().any(|point| point.object_kind().is_some()) {
             bail!(
-                "the load on a set or counter must come from this host machine, which does not reach the replicas: run qlab on one that does"
+                "the load on a set or counter must come from this host, which does not reach the replicas: run qlab on one that does"
             );
         }
         plan.share_last_host(agents.len());
@@ -137,7 +137,7 @@ pub(crate) fn check(agents: &[Arc<Agent>], plan: &mut Plan) -> anyhow::Result<Op
     let paths = listeners.between(plan.shares_hosts(agents.len()))?;
     if let Some(rules) = paths.missing_rules() {
         bail!(
-            "not everything passes between the host machines: check their addresses, and add these rules to their firewalls{rules}"
+            "not everything passes between the hosts: check their addresses, and add these rules to their firewalls{rules}"
         );
     }
     Ok(Some(paths.network(of_controller.as_deref())))
@@ -150,13 +150,13 @@ pub fn examine(agents: &[Arc<Agent>]) -> anyhow::Result<(Diagnoses, Option<Strin
     let mut found = Vec::new();
     for (place, agent) in agents.iter().enumerate() {
         let Report::Examined(mut diagnosis) = agent.ask(&Order::Examine)? else {
-            bail!("host machine {} has not answered the order to examine itself", agent.name)
+            bail!("host {} has not answered the order to examine itself", agent.name)
         };
         diagnosis.checks.push(address_check(agent));
         let direct = of_controller[place]
             .round_trip
             .map_or("no answer, which only a load from here needs".to_owned(), time);
-        diagnosis.checks.push(Check::new("UDP from this host machine", direct, true, ""));
+        diagnosis.checks.push(Check::new("UDP from this host", direct, true, ""));
         for (from, own) in agents.iter().zip(&paths.between).filter(|(from, _)| from.name != agent.name) {
             diagnosis.checks.extend(path_checks(&own[place], from, agent));
         }

@@ -40,13 +40,11 @@ pub(crate) fn cluster_file(agents: &[Arc<Agent>]) -> anyhow::Result<String> {
     );
     let mut blueprint = Blueprint::parse("hosts", "").map_err(anyhow::Error::msg)?;
     for (agent, next) in agents.iter().zip(agents.iter().cycle().skip(1)) {
-        let has_link = describe(agent, next, agents, &mut blueprint)
-            .with_context(|| format!("host machine {}", agent.name))?;
+        let has_link =
+            describe(agent, next, agents, &mut blueprint).with_context(|| format!("host {}", agent.name))?;
         if !has_link {
-            comment += &format!(
-                "# No other host machine reached {} over TCP: correct its bandwidth and mtu.\n",
-                agent.name
-            );
+            comment +=
+                &format!("# No other host reached {} over TCP: correct its bandwidth and mtu.\n", agent.name);
         }
     }
     Ok(comment + &blueprint.text())
@@ -93,7 +91,7 @@ fn describe(
 /// Measures the bandwidth from each host machine to the next, so that a row can tell a full link.
 pub(crate) fn measure_links(agents: &[Arc<Agent>]) -> anyhow::Result<()> {
     for (agent, next) in agents.iter().zip(agents.iter().cycle().skip(1)) {
-        let found = transfer(agent, next).with_context(|| format!("host machine {}", agent.name))?;
+        let found = transfer(agent, next).with_context(|| format!("host {}", agent.name))?;
         found.into_iter().for_each(|(bytes_per_s, _)| _ = agent.link_bytes_per_s.set(bytes_per_s));
     }
     Ok(())

@@ -59,7 +59,7 @@ pub(super) fn require_order<'a>(
         let [error, usual] = times_ns.map(|ns| nanoseconds(ns as f64));
         judgement.mark_incomplete(&format!(
             "the clock of a load generator is uncertain by {error}, which could hide stale reads where an operation takes {usual}: \
-             put the generators on one host machine, or nearer to each other"
+             put the generators on one host, or nearer to each other"
         ));
     }
 }

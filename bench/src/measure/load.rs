@@ -98,7 +98,7 @@ pub fn warning(point: &Point, spec: &Spec) -> Option<String> {
     let why = match point.workload().needs_whole_history() {
         _ if !point.has_load() => return None,
         true => point.system.name(),
-        false if !point.generator_places.is_empty() => "a load from other host machines",
+        false if !point.generator_places.is_empty() => "a load from other hosts",
         false => return None,
     };
     ((spec.warmup + spec.measure).as_secs_f64() > seconds).then(|| {

@@ -474,7 +474,7 @@ impl Taker<'_, '_> {
 }
 
 fn stations<'a>(cluster: &'a mut (dyn Cluster + 'static)) -> anyhow::Result<&'a mut Stations> {
-    cluster.stations().context("this cluster cannot take turns on other host machines")
+    cluster.stations().context("this cluster cannot take turns on other hosts")
 }
 
 fn watch(

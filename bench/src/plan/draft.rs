@@ -475,7 +475,7 @@ fn turn(value: &Scalar) -> Result<Option<Duration>, String> {
     }
     duration(value, TURN_MIN)
         .map(Some)
-        .map_err(|reason| format!("{reason}; for undivided windows, write off"))
+        .map_err(|reason| format!("{reason}; for continuous windows, write off"))
 }
 
 /// Whether a precision applies to the ratios of these points, and not to their capacities.

@@ -60,8 +60,8 @@ impl Plan {
             point.generator_places = vec![hosts - 1; point.generators as usize];
         }
         self.notes.push(
-            "this host machine does not reach the replicas, so the load shares the last host machine with one of them: name a further \
-             host machine for it"
+            "this host does not reach the replicas, so the load shares the last host with one of them: name a further \
+             host for it"
                 .to_owned(),
         );
     }
@@ -77,7 +77,7 @@ impl Plan {
             let [nearest, farthest] = [round_trips().min(), round_trips().max()]
                 .map(|it| nanoseconds(it.unwrap_or_default().as_nanos() as f64));
             self.notes.push(format!(
-                "the load comes from this host machine, whose round trips to the replicas take {nearest} to {farthest}: every latency \
+                "the load comes from this host, whose round trips to the replicas take {nearest} to {farthest}: every latency \
                  includes one"
             ));
         }
@@ -192,7 +192,7 @@ fn hosts_of_clients(
             None if name == CONTROLLER && placement.clients.len() == 1 => {}
             None => {
                 return Err(format!(
-                    "no host machine for a load generator is at {name}: name one after those of the replicas"
+                    "no host for a load generator is at {name}: name one after those of the replicas"
                 ));
             }
         }
@@ -277,9 +277,7 @@ mod tests {
             (&[3, 4][..], vec![0])
         );
         assert_eq!(point("client_site = 'all'").unwrap().generator_places, [3, 4]);
-        assert!(
-            point("client_site = 'c'").unwrap_err().contains("no host machine for a load generator is at c")
-        );
+        assert!(point("client_site = 'c'").unwrap_err().contains("no host for a load generator is at c"));
         let from_here = located("leader_site = 'b'", &hosts[..3]).unwrap();
         assert_eq!(
             from_here.points[0].placement.as_ref().unwrap().from_clients(0),

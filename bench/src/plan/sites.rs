@@ -210,7 +210,7 @@ impl Placement {
         for site in &self.replicas {
             let free = (0..sites.len()).find(|at| sites[*at] == *site && !self.host_places.contains(at));
             self.host_places.push(free.ok_or_else(|| {
-                format!("the first {} host machines have too few at {site}: change their order", sites.len())
+                format!("the first {} hosts have too few at {site}: change their order", sites.len())
             })?);
         }
         Ok(())

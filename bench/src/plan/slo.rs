@@ -62,7 +62,7 @@ impl Slo {
                 let names =
                     Vec::from_iter(Quantity::listed().filter(Quantity::is_of_search).map(|it| it.typed()));
                 Err(format!(
-                    "slo {term} has no meaning in a search, which has an objective of its own: choose one rate, or bound {}",
+                    "slo {term} has no meaning in a search, which has an SLO of its own: choose one rate, or bound {}",
                     names.join(", ")
                 ))
             }
@@ -198,7 +198,7 @@ impl FromStr for Slo {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let advice = |reason| format!("{reason}; write objectives such as p99=10ms,failed=0,throughput=20k");
+        let advice = |reason| format!("{reason}; write SLOs such as p99=10ms,failed=0,throughput=20k");
         // As in the objective of a capacity, a + before a name joins two terms. Before a digit, it is part of a number.
         let joins = |at: usize| text[at + 1..].trim_start().starts_with(char::is_alphabetic);
         let text = String::from_iter(
@@ -213,8 +213,7 @@ impl FromStr for Term {
 
     fn from_str(text: &str) -> Result<Self, String> {
         const SIGNS: [char; 5] = ['=', '<', '≤', '>', '≥'];
-        let (name, rest) =
-            text.split_at(text.find(SIGNS).ok_or_else(|| format!("{text:?} is no objective"))?);
+        let (name, rest) = text.split_at(text.find(SIGNS).ok_or_else(|| format!("{text:?} is no SLO"))?);
         let (relation, bound) = rest.split_at(rest.len() - rest.trim_start_matches(SIGNS).len());
         let quantity = Quantity::named(match &name.trim().to_lowercase()[..] {
             "failed" if bound.ends_with('%') => "failed share",
@@ -233,10 +232,8 @@ impl FromStr for Term {
             ("<", _) if bound < step => Err("no count is below 0".to_owned()),
             ("" | "<" | "≤", Better::Less | Better::Neither) => Ok(Self::Most(quantity, bound - step)),
             ("" | ">" | "≥", Better::More | Better::Neither) => Ok(Self::Least(quantity, bound + step)),
-            (_, Better::More) => {
-                Err(format!("{text:?} is no objective: {name} takes a lower bound, with = or >="))
-            }
-            _ => Err(format!("{text:?} is no objective: {name} takes an upper bound, with = or <=")),
+            (_, Better::More) => Err(format!("{text:?} is no SLO: {name} takes a lower bound, with = or >=")),
+            _ => Err(format!("{text:?} is no SLO: {name} takes an upper bound, with = or <=")),
         }
     }
 }
@@ -256,7 +253,7 @@ fn unknown(name: &str) -> String {
     );
     let beginning = String::from_iter(name.chars().take(4));
     let alike = Vec::from_iter(all.iter().filter(|it| it.to_lowercase().contains(&beginning)).cloned());
-    format!("{name:?} is no figure: choose from {}", if alike.is_empty() { all } else { alike }.join(", "))
+    format!("{name:?} is no metric: choose from {}", if alike.is_empty() { all } else { alike }.join(", "))
 }
 
 fn value(unit: Unit, text: &str) -> Result<f64, ValueError> {

@@ -41,7 +41,7 @@ impl Point {
             (!self.is_service(), "studies of gossip and clocks"),
             (self.running.is_some(), "clusters that already run"),
             // A turn cannot show a queue that grows slowly.
-            (!self.slo.is_empty() && self.objective.is_none(), "cells with objectives"),
+            (!self.slo.is_empty() && self.objective.is_none(), "cells with SLOs"),
             // Leases would expire between turns.
             (
                 self.machine.holder_dies_every.is_some() || self.machine.lease_ms.is_some(),

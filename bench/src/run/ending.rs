@@ -44,9 +44,9 @@ impl Ending {
             interrupted.then(|| interruption(plan, cells)),
             match &misses[..] {
                 [] => (plan.has_slo() && code == ExitCode::SUCCESS)
-                    .then(|| "every row keeps its objectives".to_owned()),
-                [only] => Some(format!("an objective is missed: {only}")),
-                [first, ..] => Some(format!("objectives are missed {} times, first: {first}", misses.len())),
+                    .then(|| "every row keeps its SLOs".to_owned()),
+                [only] => Some(format!("an SLO is missed: {only}")),
+                [first, ..] => Some(format!("SLOs are missed {} times, first: {first}", misses.len())),
             },
             internal::invalid_rows(cells),
             untested.first().filter(|_| !interrupted).map(|first| match untested.len() {
@@ -61,7 +61,7 @@ impl Ending {
 fn interruption(plan: &Plan, cells: &[Cell]) -> String {
     match cells.last() {
         Some(last) => format!(
-            "interrupted: the figures end in round {} of {}, which may be incomplete",
+            "interrupted: the metrics end in round {} of {}, which may be incomplete",
             last.round,
             plan.rounds.max(last.round)
         ),
@@ -73,9 +73,7 @@ fn interruption(plan: &Plan, cells: &[Cell]) -> String {
 pub(super) fn idle_faults(point: &Point, row: &Cell) -> Vec<String> {
     let reason = |(fault, effect): (&Fault, &FaultEffect)| {
         if !internal::has_struck(effect, row) {
-            return Some(format!(
-                "{fault} never struck, because it had no victim or the host machine stood still"
-            ));
+            return Some(format!("{fault} never struck, because it had no victim or the host stood still"));
         }
         // Other faults leave a state behind, which later operations meet.
         let passes = fault.kind.needs_links()
@@ -94,10 +92,7 @@ fn without_capacity(cells: &[Cell]) -> Vec<String> {
     let all = capacities(cells);
     let mut systems = BTreeSet::from_iter(all.iter().map(|it| it.system));
     systems.retain(|system| all.iter().all(|it| it.system != *system || it.passed_per_s().is_none()));
-    systems
-        .into_iter()
-        .map(|system| format!("{system} has no capacity: no rate kept the objective"))
-        .collect()
+    systems.into_iter().map(|system| format!("{system} has no capacity: no rate kept the SLO")).collect()
 }
 
 #[cfg(test)]

@@ -110,7 +110,7 @@ impl Preview<'_> {
             None if let Some(cluster) = self.cluster => vec![format!(
                 "everything is predicted on cluster {cluster}; times are virtual, and computing them may take many times as long"
             )],
-            None => vec!["everything runs on this host machine".to_owned()],
+            None => vec!["everything runs on this host".to_owned()],
         }
     }
 
@@ -138,12 +138,12 @@ pub fn placement(plan: &Plan, hosts: &[String]) -> Vec<String> {
             count => Some(format!("{count} {noun}s")),
         });
         match (Vec::from_iter(words).join(" and "), kinds[0].1.len() + kinds[1].1.len()) {
-            (_, 0) => format!("nothing runs on host machine {host}"),
-            (what, 1) => format!("{what} runs on host machine {host}"),
-            (what, _) => format!("{what} run on host machine {host}"),
+            (_, 0) => format!("nothing runs on host {host}"),
+            (what, 1) => format!("{what} runs on host {host}"),
+            (what, _) => format!("{what} run on host {host}"),
         }
     };
-    let here = "the load generators run on this host machine, because --hosts names none for them";
+    let here = "the load generators run on this host, because --hosts names none for them";
     hosts
         .iter()
         .enumerate()
@@ -162,7 +162,7 @@ pub(super) fn left_out(point: &Point, hosts: Option<&[Arc<Agent>]>) -> Option<St
         (Some(product), Some(hosts)) => {
             let mut members = hosts.iter().take(point.processes() as usize);
             if let Some(host) = members.clone().find(|host| lacks(&host.ready.products)) {
-                format!("is not installed on host machine {} ({})", host.name, product.installation)
+                format!("is not installed on host {} ({})", host.name, product.installation)
             } else {
                 let (host, address) =
                     members.find_map(|it| Some((&it.name, it.unintended_public_address()?)))?;
@@ -172,7 +172,7 @@ pub(super) fn left_out(point: &Point, hosts: Option<&[Arc<Agent>]>) -> Option<St
                 )
             }
         }
-        (_, Some(_)) if !point.can_use_hosts() => "runs on one host machine only".to_owned(),
+        (_, Some(_)) if !point.can_use_hosts() => "runs on one host only".to_owned(),
         _ => return None,
     };
     Some(format!("{} {reason}; its cells are left out", point.system))

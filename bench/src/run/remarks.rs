@@ -43,10 +43,10 @@ pub(super) fn of_run(
             plan,
             !plan.replicas_at(place, hosts.len()).is_empty(),
         );
-        remarks.extend(own.iter().map(|remark| format!("host machine {}: {remark}", agent.name)));
+        remarks.extend(own.iter().map(|remark| format!("host {}: {remark}", agent.name)));
     }
     let undivided = plan.points.iter().filter(|_| plan.turns.is_some()).filter_map(Point::why_undivided);
-    remarks.extend(undivided.map(|kind| format!("{kind} take no turns: each has an undivided window")));
+    remarks.extend(undivided.map(|kind| format!("{kind} take no turns: each has a continuous window")));
     remarks.extend(model.into_iter().flat_map(Model::remarks));
     remarks
 }
@@ -55,16 +55,13 @@ pub(super) fn of_run(
 pub(super) fn of_other_programs(cell: &Cell, seen: &Seen) -> Option<String> {
     let share = cell.interference.foreign_share? - cell.interference.stolen_share.unwrap_or(0.0);
     let others = if seen.has_hidden_processes { "those that are not members of the cluster" } else { "them" };
-    (cell.reasons.contains(&Reason::MachineBusy) && share > FOREIGN_SHARE_MAX).then(|| {
-        format!("other programs use a host machine of this run: end {others}, or expect suspect figures")
-    })
+    (cell.reasons.contains(&Reason::MachineBusy) && share > FOREIGN_SHARE_MAX)
+        .then(|| format!("other programs use a host of this run: end {others}, or expect suspect metrics"))
 }
 
 pub(super) fn of_hypervisor(health: &Health) -> Option<String> {
     let percent = 100.0 * health.steal_fraction.filter(|share| *share > WITHHELD_SHARE_MAX)?;
-    Some(format!(
-        "the hypervisor withheld {percent:.0} % of the processor time, which raises high percentiles"
-    ))
+    Some(format!("CPU steal was {percent:.0} %, which raises high percentiles"))
 }
 
 /// Remarks on a host machine. `has_journals` says whether replicas run there.
@@ -91,9 +88,9 @@ pub fn of_machine(machine: &Machine, probed: &Probed, plan: &Plan, has_journals:
     });
     let processors = processors
         .as_ref()
-        .map(|allowed| format!("the run may use {} of {} processors", allowed.len(), machine.cores));
-    let quota = processor_quota
-        .map(|quota| format!("a control group limits the run to the time of {quota} processors"));
+        .map(|allowed| format!("the run may use {} of {} CPUs", allowed.len(), machine.cores));
+    let quota =
+        processor_quota.map(|quota| format!("a control group limits the run to the time of {quota} CPUs"));
     let offload = probed.lacks_offload().then(|| {
         "the kernel offers no UDP offload (GSO and GRO), so throughput falls: use Linux 5.3 or later"
             .to_owned()
@@ -109,7 +106,7 @@ pub fn of_row(cell: &Cell, round_trip: Duration, tuning: Tuning) -> Vec<String> 
     let dropped = dropped
         .map(|dropped| format!("the kernel dropped {dropped} datagrams because socket buffers were full"));
     let throttled = cell.interference.throttled_ns.filter(|time_ns| *time_ns > 0).map(|time_ns| {
-        format!("the quota of processor time stopped the processes for {}", nanoseconds(time_ns as f64))
+        format!("the quota of CPU time stopped the processes for {}", nanoseconds(time_ns as f64))
     });
     let stream_per_s = f64::from(tuning.stream_window_bytes()) / round_trip.as_secs_f64();
     let operations_per_s = cell.offered_per_s.or(cell.throughput_per_s).unwrap_or_default();
@@ -174,7 +171,7 @@ mod tests {
         let pinned =
             Limits { processors: Some(vec![0, 1, 2, 3]), processor_quota: Some(1.5), ..Limits::default() };
         let pinned = said(pinned, "ext4");
-        assert!(pinned.contains("4 of 64 processors") && pinned.contains("1.5 processors"), "{pinned}");
+        assert!(pinned.contains("4 of 64 CPUs") && pinned.contains("1.5 CPUs"), "{pinned}");
     }
 
     #[test]

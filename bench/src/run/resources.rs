@@ -96,22 +96,22 @@ pub fn check(plan: &Plan, hosts: &[Arc<Agent>], dir: &Path, is_predicted: bool) 
     let here = if is_predicted { Resources { files: None, ports: None, ..here } } else { here };
     for point in plan.points.iter().filter(|point| point.groups > 1) {
         if hosts.is_empty() {
-            check_groups(plan, point, here, point.processes().into(), "this host machine")?;
+            check_groups(plan, point, here, point.processes().into(), "this host")?;
         }
         for agent in hosts.iter().take(point.processes() as usize) {
-            check_groups(plan, point, agent.ready.resources, 1, &format!("host machine {}", agent.name))?;
+            check_groups(plan, point, agent.ready.resources, 1, &format!("host {}", agent.name))?;
         }
     }
     if hosts.is_empty() {
         let replicas = |point: &Point| point.started_replicas();
-        return check_resources(plan, here, replicas, "for all replicas together, but the host machine");
+        return check_resources(plan, here, replicas, "for all replicas together, but the host");
     }
     hosts.iter().try_for_each(|agent| {
         check_resources(
             plan,
             agent.ready.resources,
             |point| point.started_replicas().min(1),
-            &format!("for each replica, but host machine {}", agent.name),
+            &format!("for each replica, but host {}", agent.name),
         )
     })
 }
@@ -226,7 +226,7 @@ mod tests {
         assert_eq!(of(&[16]), [[1, 2, 3, 4, 5]]);
         assert_eq!(of(&[8]), [vec![1, 2, 3], vec![4, 5]]);
         assert_eq!(of(&[1]), [[1], [2], [3], [4], [5]]);
-        assert_eq!(of(&[1, 4, 4, 4]).len(), 1, "each host machine has one replica of a cluster");
+        assert_eq!(of(&[1, 4, 4, 4]).len(), 1, "each host has one replica of a cluster");
     }
 
     #[test]

@@ -111,7 +111,7 @@ impl Runner<'_, '_> {
                 return Ok(());
             }
             for ((row, search), job) in self.measure_all(plan, &jobs)?.into_iter().zip(open).zip(&jobs) {
-                let objective = job.point.objective.context("the point has no objective")?;
+                let objective = job.point.objective.context("the point has no SLO")?;
                 match row {
                     Some((cell, seen)) if seen.has_lost_leader || seen.has_lost_replica => {
                         search.note_lost_leader(&cell, objective)

@@ -100,7 +100,7 @@ impl Clusters<'_> {
         if sittings.len() > 1 {
             let (count, shared) = (sittings.len(), points[floor]);
             results.remark(format!(
-                "the clusters take turns in {count} sittings, which share {} {}: not all fit at once",
+                "the clusters take turns in {count} blocks, which share {} {}: not all fit at once",
                 shared.system, shared.cell
             ));
         }

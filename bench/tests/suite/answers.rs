@@ -123,7 +123,7 @@ fn the_script_makes_the_published_runs_within_five_hours() {
 fn the_front_page() {
     let page = Page::read("../README");
     let bounds = page.entries(&[], CAPACITY).into_iter().filter(|it| it.contains('≥'));
-    assert!(bounds.eq(page.entries(&["unreplicated"], CAPACITY)), "only the floor may have a lower bound");
+    assert!(bounds.eq(page.entries(&["unreplicated"], CAPACITY)), "only the baseline may have a lower bound");
     assert!(page.0.lines().filter(|line| line.starts_with('|')).all(|line| !line.contains("<br>")));
     within(
         ..=45.0,

@@ -98,7 +98,7 @@ fn the_workflow_of_the_manual_passes_on_another_runner_and_fails_on_a_worse_node
     let workflow = of_manual("guard.yml");
     let step = workflow.split_once("run: |\n").unwrap().1.split_once("- uses:").unwrap().0;
     let mut repository = Repository::new();
-    assert!(repository.plan.points.iter().all(|point| !point.slo.is_empty()), "every cell has objectives");
+    assert!(repository.plan.points.iter().all(|point| !point.slo.is_empty()), "every cell has SLOs");
     for (conditions, expected, words) in [
         (Conditions { cores: 2, host: 1.5, ..USUAL }, 0, "none is shown to have changed"),
         (Conditions { cores: 8, host: 0.5, ..USUAL }, 0, "none is shown to have changed"),

@@ -171,7 +171,7 @@ fn replicas_use_only_the_processors_that_the_hosts_file_names_and_end_with_a_kil
         fs::write(&hosts, format!("{file}cores = \"{cores}\"\n")).unwrap();
         run_on(&hosts, ENDLESS)
     };
-    choose(&format!("{first},1023")).end().says("host machine host3").says("no processor 1023");
+    choose(&format!("{first},1023")).end().says("host host3").says("no CPU 1023");
     let mut laboratory = choose(&first).spawn().unwrap();
     let data = dir.path().join("data-3");
     wait_until("an agent and its replica", || processes_of(&data) == 2);
@@ -287,7 +287,7 @@ fn a_lost_host_machine_that_does_not_come_back_ends_the_run_with_its_name() {
     let laboratory =
         run_on(&hosts(dir.path(), &once), &format!("{ENDLESS} --wait-for-hosts 1s")).spawn().unwrap();
     kill_second_agent(dir.path());
-    laboratory.end().fails().says("host machine host2: the connection has ended").says("not reached again");
+    laboratory.end().fails().says("host host2: the connection has ended").says("not reached again");
     wait_until("the end of all processes", || processes_of(dir.path()) == 0);
 }
 
@@ -297,7 +297,7 @@ fn a_measurement_is_repeated_once_a_lost_host_machine_is_back() {
     let flags = "--system raft --load open:100 --keys 10 --warmup 100ms --measure 2s --repeats 2 --json";
     let laboratory = run_on(&hosts(dir.path(), LOGIN), flags).spawn().unwrap();
     kill_second_agent(dir.path());
-    let printed = laboratory.end().exits(0).says("is repeated: host machine host2").json();
+    let printed = laboratory.end().exits(0).says("is repeated: host host2").json();
     assert_eq!((cells(&printed).len(), validate(run_dir(&printed))), (2, Vec::new()));
     wait_until("the end of all processes", || processes_of(dir.path()) == 0);
 }
@@ -306,7 +306,7 @@ fn a_measurement_is_repeated_once_a_lost_host_machine_is_back() {
 fn a_history_that_has_lost_a_line_gets_no_verdict() {
     let dir = temp_dir();
     let hosts = some_hosts(2, dir.path(), r#"shift; "$@" | sed -u '/^[0-9]* \["/d'"#);
-    run_on(&hosts, SHORT).end().exits(1).says("host machine host2: a history was damaged on its way");
+    run_on(&hosts, SHORT).end().exits(1).says("host host2: a history was damaged on its way");
 }
 
 #[test]
@@ -382,8 +382,8 @@ fn a_host_machine_that_cannot_be_used_is_named_with_its_reason() {
     let refusal = |hosts: &str| run_on(hosts, "--system raft").end().fails();
     let denied =
         "if [ $1 = host2 ]; then echo 'Permission denied (publickey).' >&2; exit 255; fi; shift; exec \"$@\"";
-    refusal(&hosts(dir.path(), denied)).says("host machine host2").says("authorized_keys");
-    refusal(&some_hosts(2, dir.path(), LOGIN)).says("raft needs 3 host machines");
+    refusal(&hosts(dir.path(), denied)).says("host host2").says("authorized_keys");
+    refusal(&some_hosts(2, dir.path(), LOGIN)).says("raft needs 3 hosts");
     let same = hosts(dir.path(), LOGIN);
     fs::write(&same, fs::read_to_string(&same).unwrap().replace("127.0.0.2", "127.0.0.1")).unwrap();
     refusal(&same).says("have the same address, 127.0.0.1");

@@ -48,7 +48,7 @@ fn wrong_lists_and_objectives_are_refused_with_the_cause() {
         ("--system pbft --tolerate 21", "from 0 to 20"),
         ("--read-fraction 0,5", "has a comma"),
         ("--slo p99", "p99=10ms,failed=0"),
-        ("--slo failed=0 --load capacity:p99=1s", "objective of its own"),
+        ("--slo failed=0 --load capacity:p99=1s", "SLO of its own"),
     ] {
         qlab_in(out.path(), &format!("run {flags}")).fails().says(reason);
     }
@@ -65,8 +65,8 @@ fn a_missed_objective_and_an_invalid_row_decide_the_exit_code_and_the_last_line(
     // The load generator has no room for these operations.
     let invalid = "plain.toml --load open:5M --connections 1";
     for (arguments, code, words) in [
-        ("slo.toml", 1, "an objective is missed: 1 unreplicated a: p50=1us is missed: it is"),
-        ("slo.toml --slo p50=10s --slo throughput=1 --measure 2s", 0, "every row keeps its objectives"),
+        ("slo.toml", 1, "an SLO is missed: 1 unreplicated a: p50=1us is missed: it is"),
+        ("slo.toml --slo p50=10s --slo throughput=1 --measure 2s", 0, "every row keeps its SLOs"),
         (invalid, 0, "a row is INVALID"),
         (&format!("{invalid} --slo throughput=1"), 1, "a row is INVALID"),
     ] {

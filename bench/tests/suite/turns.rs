@@ -88,7 +88,7 @@ fn distances_lengthen_the_turns_and_objectives_get_an_undivided_window() {
     assert!(turns(&cell).iter().all(|turn| turn.length_ns > 400_000_000), "{cell}");
     let bounded = format!("run --system unreplicated --slo failed=0 {SHORT} --json");
     assert!(
-        qlab(&bounded, temp_dir().path()).end().says("cells with objectives take no turns").row()["turns"]
+        qlab(&bounded, temp_dir().path()).end().says("cells with SLOs take no turns").row()["turns"]
             .is_null()
     );
 }

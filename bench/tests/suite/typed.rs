@@ -80,7 +80,7 @@ fn plans_hosts_and_matrices_are_read_as_windows_saves_them_and_only_up_to_a_limi
     let command = "run p.toml --hosts h.txt";
     files.iter().for_each(|(name, text)| fs::write(dir.path().join(name), text).unwrap());
     let clean = preview(dir.path(), command);
-    assert_eq!(clean["placement"][1], "replica 1 runs on host machine right");
+    assert_eq!(clean["placement"][1], "replica 1 runs on host right");
     for (name, text) in files {
         let huge = fs::File::create(dir.path().join(name)).unwrap();
         huge.set_len(1 << 40).unwrap();
@@ -101,7 +101,7 @@ fn plans_hosts_and_matrices_are_read_as_windows_saves_them_and_only_up_to_a_limi
 fn a_dry_run_starts_no_launcher_and_finds_a_folder_that_cannot_be_written() {
     let dir = temp_dir();
     let ended = qlab_in(dir.path(), "run --system raft --hosts a,b,c,d --launcher 'touch {host}' --dry-run");
-    ended.exits(0).prints("load generator 0 runs on host machine d").prints("about 8 s");
+    ended.exits(0).prints("load generator 0 runs on host d").prints("about 8 s");
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
     fs::write(dir.path().join("file"), "").unwrap();
     qlab_in(dir.path(), "run --dry-run --out file/results").fails().says("is not a folder");

@@ -41,12 +41,12 @@ impl Cores {
         for core in &self.numbers {
             ensure!(
                 allowed.contains(core),
-                "cores {self}: this host machine has no processor {core} for this program, but {}",
+                "cores {self}: this host has no CPU {core} for this program, but {}",
                 allowed.iter().map(usize::to_string).collect::<Vec<_>>().join(",")
             );
             chosen.set(*core);
         }
-        sched_setaffinity(None, &chosen).with_context(|| format!("cannot use only the processors {self}"))
+        sched_setaffinity(None, &chosen).with_context(|| format!("cannot use only the CPUs {self}"))
     }
 }
 
@@ -61,7 +61,7 @@ impl FromStr for Cores {
         };
         let ranges: Option<Vec<_>> = text.split(',').map(range).collect();
         let ranges = ranges.ok_or_else(|| {
-            format!("invalid cores {text:?}: write numbers of processors and ranges, such as 0-3,8")
+            format!("invalid cores {text:?}: write numbers of CPUs and ranges, such as 0-3,8")
         })?;
         Ok(Self { numbers: ranges.into_iter().flatten().collect(), text: text.to_owned() })
     }
@@ -104,7 +104,7 @@ mod tests {
             first.to_string().parse::<Cores>().unwrap().pin().unwrap();
             assert_eq!(sched_getaffinity(None).unwrap().count(), 1);
             let error = format!("{first},1023").parse::<Cores>().unwrap().pin().unwrap_err().to_string();
-            assert!(error.contains(&format!("no processor 1023 for this program, but {first}")), "{error}");
+            assert!(error.contains(&format!("no CPU 1023 for this program, but {first}")), "{error}");
         })
         .join()
         .unwrap();

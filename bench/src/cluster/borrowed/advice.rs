@@ -18,7 +18,7 @@ const ADVICE: [(&str, &str); 22] = [
     ("failed: unknown command", NO_PASSWORD),
     ("without any password configured", NO_PASSWORD),
     ("max number of clients", "close other connections, or raise its maxclients"),
-    ("protected mode", "give it a password, or run qlab on its host machine"),
+    ("protected mode", "give it a password, or run qlab on its host"),
     ("uthentication", PASSWORD),
     ("DB index", "choose another number at the end of the endpoints"),
     ("permission denied", PERMISSION),

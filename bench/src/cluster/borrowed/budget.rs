@@ -189,7 +189,7 @@ impl Budget {
         };
         let tight = self.tightest().is_some_and(is_tight).then(|| {
             format!(
-                "{} has little room for values of this size, so a fast load waits while qlab reads its memory, which worsens the figures and can make operations time out",
+                "{} has little room for values of this size, so a fast load waits while qlab reads its memory, which worsens the metrics and can make operations time out",
                 trial.point.system.name()
             )
         });

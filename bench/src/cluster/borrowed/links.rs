@@ -38,7 +38,7 @@ impl Links {
         let details = Vec::from_iter(self.cut_off.iter().cloned().chain(copies)).join("; ");
         let details = if details.is_empty() { details } else { format!(" ({details})") };
         format!(
-            "a replica of {system} lost its link to the primary during the measurement{details}, so the figures are partly those of \
+            "a replica of {system} lost its link to the primary during the measurement{details}, so the metrics are partly those of \
              fewer replicas; the load may have overrun the primary's buffer for it"
         )
     }

@@ -97,7 +97,7 @@ impl Remote {
                 Ok(Report::Operations(chunk)) => packed.chunks.push(chunk),
                 Ok(Report::Sightings(sightings)) => packed.sightings = Some(sightings),
                 Ok(Report::LoadEnded { outcome: Ok(outcome), parts }) => {
-                    packed.check(parts).with_context(|| format!("host machine {}", berth.name))?;
+                    packed.check(parts).with_context(|| format!("host {}", berth.name))?;
                     ended = Some(*outcome);
                 }
                 Ok(Report::LoadEnded { outcome: Err(LoadFailure::Stopped), .. }) => bail!(RunError::Stopped),
@@ -105,7 +105,7 @@ impl Remote {
                     Report::LoadEnded { outcome: Err(LoadFailure::Error(reason)), .. }
                     | Report::Lost { reason, .. },
                 ) => {
-                    bail!("the load generator on host machine {}: {reason}", berth.name)
+                    bail!("the load generator on host {}: {reason}", berth.name)
                 }
                 Ok(_) | Err(_) => {}
             }
