@@ -143,7 +143,7 @@ pub(crate) fn run(
     };
     if cfg!(debug_assertions) {
         console::note(
-            "this program was built without optimisation, so its metrics are not valid: use cargo run --release",
+            "this program was built without optimisation, so its results are not valid: use cargo run --release",
         );
     }
     for remark in setting.remarks {

@@ -61,7 +61,7 @@ impl Ending {
 fn interruption(plan: &Plan, cells: &[Cell]) -> String {
     match cells.last() {
         Some(last) => format!(
-            "interrupted: the metrics end in round {} of {}, which may be incomplete",
+            "interrupted: the results end in round {} of {}, which may be incomplete",
             last.round,
             plan.rounds.max(last.round)
         ),

@@ -1,4 +1,4 @@
-//! The orders and ratios that the pages of `results` state in words hold in their tables. Exact figures stand only in the tables.
+//! The orders and ratios that the pages of `results` state in words hold in their tables.
 //!
 //! If a new run contradicts a test, rewrite the page's sentence with it.
 

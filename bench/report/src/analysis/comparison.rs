@@ -355,9 +355,8 @@ impl Figure {
         });
         // A search begins where that of the round before has ended. So ranks overstate what its rounds show.
         if quantity.is_capacity() {
-            let half_width = absolute.spread_of_means();
-            absolute.widen(half_width);
-            relative.iter_mut().for_each(|(_, shift)| shift.widen(half_width));
+            absolute.widen();
+            relative.iter_mut().for_each(|(_, shift)| shift.widen());
         }
         // One operation at a time shares nothing, unless a store exchanges its writes in rounds. A mix is drawn by chance, and a program
         // may send messages by a timer.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::analysis::{
-    bases::{DEFAULT, base_setting},
+    bases::DEFAULT,
     capacity::{Capacity, capacities},
     doubt::Doubt,
     objective::Objective,
@@ -11,7 +11,10 @@ use crate::analysis::{
     rows::order,
     view::Line,
 };
-use crate::format::place::{LOAD, SEARCH_PREFIX};
+use crate::format::{
+    cell::OBJECTIVE,
+    place::{LOAD, SEARCH_PREFIX},
+};
 use crate::{Cell, Place, Verdict};
 
 /// The system with which several replicated ones are compared. It is less noisy than the unreplicated server.
@@ -116,8 +119,8 @@ fn singles(cells: &[Cell]) -> Vec<Configuration<'_>> {
     all
 }
 
-/// One configuration for the loads of each system and setting. `None` if there are several loads of one kind. Beside capacities, only
-/// the rate that most systems share counts.
+/// One configuration for the loads of each system and setting. `None` if there are several loads of one kind, or one lacks a kind.
+/// Beside capacities, only the rate that most systems share counts.
 fn joined(mut singles: Vec<Configuration<'_>>) -> Option<Vec<Configuration<'_>>> {
     if singles.iter().any(|it| it.kind() == Kind::Search) {
         let open = || singles.iter().filter(|it| it.kind() == Kind::Open);
@@ -132,10 +135,11 @@ fn joined(mut singles: Vec<Configuration<'_>>) -> Option<Vec<Configuration<'_>>>
         return None;
     }
     // A plan may have a cell for each kind of load, which differ in nothing else.
-    let requests = |it: &Cell| (it.value_bytes, it.read_fraction, it.keys, it.key_distribution.clone());
-    let has_one_setting = BTreeSet::from_iter(singles.iter().map(|it| (it.kind(), &it.place.cell))).len()
-        == kinds
-        && singles.iter().all(|it| requests(it.first) == requests(singles[0].first));
+    let has_cell_for_each_kind = BTreeSet::from_iter(singles.iter().map(|it| (it.kind(), &it.place.cell))).len() == kinds;
+    let agree = |a: &Configuration<'_>, b: &Configuration<'_>| {
+        (&a.first.system, &a.place.varied) != (&b.first.system, &b.place.varied) || differ_only_in_load(a.first, b.first)
+    };
+    let has_one_setting = has_cell_for_each_kind && singles.iter().all(|a| singles.iter().all(|b| agree(a, b)));
     let mut all = BTreeMap::<_, Configuration<'_>>::new();
     for mut single in singles {
         if has_one_setting {
@@ -148,7 +152,18 @@ fn joined(mut singles: Vec<Configuration<'_>>) -> Option<Vec<Configuration<'_>>>
             (closed.or(single.closed), open.or(single.open), capacity.or(single.capacity));
         all.insert(key, Configuration { load: None, closed, open, capacity, ..single });
     }
-    Some(all.into_values().collect())
+    let is_complete = |it: &Configuration<'_>| it.lines().count() + usize::from(it.capacity.is_some()) == kinds;
+    all.values().all(is_complete).then(|| all.into_values().collect())
+}
+
+fn differ_only_in_load(a: &Cell, b: &Cell) -> bool {
+    let parameters = |it: &Cell| {
+        let mut switches = it.plain_switches();
+        switches.remove(OBJECTIVE);
+        let requests = (it.value_bytes, it.read_fraction, it.keys, it.key_distribution.clone(), it.connections);
+        (requests, it.replicas, it.durability, switches)
+    };
+    parameters(a) == parameters(b)
 }
 
 fn base(cells: &[Cell]) -> Base<'_> {
@@ -158,7 +173,9 @@ fn base(cells: &[Cell]) -> Base<'_> {
     {
         return Base::Default;
     }
-    if systems.len() < 2 || base_setting(cells).is_some_and(|setting| setting != DEFAULT) {
+    let with_options = cells.iter().filter(|it| it.place().systems_with_options().next().is_some());
+    let sweeping = BTreeSet::from_iter(with_options.map(|it| it.place().cell.clone()));
+    if systems.len() < 2 || cells.iter().all(|it| sweeping.contains(&it.place().cell)) {
         return Base::FirstSetting;
     }
     let floor = systems.iter().find(|system| **system == floor_of(system));
@@ -168,7 +185,7 @@ fn base(cells: &[Cell]) -> Base<'_> {
 }
 
 impl<'a> Configuration<'a> {
-    /// Of a configuration with one load.
+    /// The first of its kinds.
     const fn kind(&self) -> Kind {
         match (&self.closed, &self.open) {
             (Some(_), _) => Kind::Closed,
@@ -218,12 +235,16 @@ impl<'a> Configuration<'a> {
     fn has_base(&self, other: &Self, base: Base<'_>) -> bool {
         let is_own_system = other.first.system == self.first.system;
         let has_same_mix = other.first.read_fraction == self.first.read_fraction;
-        other.load == self.load
-            && match base {
-                Base::System(system) => other.first.system == system && other.place == self.place,
-                Base::Default => is_own_system && other.place.cell == DEFAULT && has_same_mix,
-                Base::FirstSetting => is_own_system && (has_same_mix || other.place.cell == self.place.cell),
-            }
+        // A parameter that only one of the two has, such as an option of its system, tells nothing apart.
+        let has_same_values =
+            other.place.varied.iter().all(|(key, value)| self.place.varied.get(key).is_none_or(|it| it == value));
+        let is_same_cell = other.place.cell == self.place.cell;
+        let suits = match base {
+            Base::System(system) => other.first.system == system && is_same_cell && has_same_values,
+            Base::Default => is_own_system && other.place.cell == DEFAULT && has_same_mix && has_same_values,
+            Base::FirstSetting => is_own_system && (has_same_mix || is_same_cell),
+        };
+        suits && other.load == self.load && other.kind() == self.kind()
     }
 
     /// Capacities have intervals of their own instead.

@@ -52,18 +52,18 @@ impl Figures {
         let ranges = if has_ranges { ", above their range" } else { "" };
         let rounds = rounds(cells);
         let said = match self {
-            Self::Medians => format!("Each metric {is} the median of {rounds}{ranges}"),
+            Self::Medians => format!("Each number {is} the median of {rounds}{ranges}"),
             Self::MediansWithRatios => {
-                format!("Each metric {is} the median of {rounds}, and each ratio stands above its 95% CI")
+                format!("Each number {is} the median of {rounds}, and each ratio stands above its 95% CI")
             }
             Self::Named { name, statistic } => {
                 format!("Each {name} {is} the {statistic} of {rounds}{ranges}")
             }
             Self::Ratios { base, has_intervals: false } => {
-                format!("Each metric {is} the median ratio to `{base}` in {rounds}{ranges}")
+                format!("Each number {is} the median ratio to `{base}` in {rounds}{ranges}")
             }
             Self::Ratios { base, has_intervals: true } => format!(
-                "Each metric {is} the ratio to `{base}` in {rounds}, above its 95% CI, and has an asterisk if that excludes 1"
+                "Each number {is} the ratio to `{base}` in {rounds}, above its 95% CI, and has an asterisk if that excludes 1"
             ),
             Self::Capacities => {
                 let found = capacities(cells);

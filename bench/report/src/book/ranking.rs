@@ -90,7 +90,7 @@ pub(super) fn layout(cells: &[Cell], base: &str) -> Result<Layout, String> {
     let layout = table.failures(|it| it.saturated.failed() + it.at_rate.as_ref().map_or(0, |it| it.failed()));
     let layout = layout.layout(String::new());
     let caption = format!(
-        "Metrics are medians of {}{}, and each ratio has its 95% CI{}",
+        "Numbers are medians of {}{}, and each ratio has its 95% CI{}",
         caption::rounds(cells),
         at_rate.unwrap_or_default(),
         caption::end(&layout, cells)

@@ -54,7 +54,7 @@ impl<'a> Repeats<'a> {
             table = table.titled(&heading, |it| same(it, systems).map_or(number(ABSENT), Ranked::ratio));
         }
         let cells = Vec::from_iter(self.others.iter().flat_map(|(run, _)| run.cells.clone()));
-        let caption = format!("Each metric is the ratio to the throughput of `{base}`, with its 95% CI.");
+        let caption = format!("Each number is the ratio to the throughput of `{base}`, with its 95% CI.");
         let table = markdown::wide_table(table.layout(caption));
         format!("{table}In [the other runs]({link}), {}.\n", caption::verdicts(&cells))
     }
@@ -72,7 +72,7 @@ impl<'a> Repeats<'a> {
             .into_iter()
             .fold(table, |table, (name, of)| table.titled(name, |it| self.change(it, of)).if_known());
         table.layout(
-            "Each entry lists the changes from the published metric, one for each repeat of this plan."
+            "Each entry lists the changes from the published number, one for each repeat of this plan."
                 .to_owned(),
         )
     }

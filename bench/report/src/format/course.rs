@@ -42,7 +42,7 @@ pub struct ReplicaTimes {
     pub sync_p99_ns: Option<u64>,
     /// The longest time of a sync.
     pub sync_max_ns: Option<u64>,
-    /// Time for which its main thread was ready and had no processor, in nanoseconds.
+    /// Time for which its main thread was ready and had no CPU, in nanoseconds.
     pub processor_wait_ns: Option<u64>,
 }
 

@@ -39,7 +39,7 @@ pub struct FaultEffect {
     /// which no slice has less than half of it; 0 if the fault struck in the first of them. One such slice
     /// does not undo a recovery, unless it is the fault's only one and another recovery follows. For an
     /// [`OVERLOAD_KIND`], the time until its backlog was answered or given up.
-    /// In both figures, a slice that has few answers by chance counts by the share of its operations that were answered promptly.
+    /// In both metrics, a slice that has few answers by chance counts by the share of its operations that were answered promptly.
     pub recovered_ns: Option<u64>,
     /// Time from the fault until the replica that it added had caught up, and became a voter.
     #[serde(default)]

@@ -10,9 +10,9 @@ pub struct Limits {
     pub receive_buffer_bytes: Option<u64>,
     /// The same for the send buffer.
     pub send_buffer_bytes: Option<u64>,
-    /// The processors that may be used, if these are not all.
+    /// The CPUs that may be used, if these are not all.
     pub processors: Option<Vec<usize>>,
-    /// The lowest quota of processor time of the control groups, in processors.
+    /// The lowest quota of CPU time of the control groups, in CPUs.
     pub processor_quota: Option<f64>,
     /// The lowest limit of memory of the control groups, if it is below the installed memory.
     pub memory_bytes: Option<u64>,

@@ -42,17 +42,17 @@ pub struct Manifest {
     /// That of etcd again; `None` if it was not measured. Format 1 may lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd_version: Option<String>,
-    /// A hash of the architecture, the processors and the memory nodes of `machine`, which identifies a class of host machines. Since
+    /// A hash of the architecture, the CPUs and the memory nodes of `machine`, which identifies a class of hosts. Since
     /// format 10, a run with `hosts` has a hash of those and of their MTUs instead.
     pub machine_key: String,
-    /// The host machine on which `qlab` was started.
+    /// The host on which `qlab` was started.
     pub machine: Machine,
-    /// The host machines of the replicas, then those of the load generators; empty if everything ran on `machine`.
+    /// The hosts of the replicas, then those of the load generators; empty if everything ran on `machine`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<Host>,
-    /// State of the host machine before the first cell.
+    /// State of the host before the first cell.
     pub health_before: Health,
-    /// State of the host machine over the run.
+    /// State of the host over the run.
     pub health_after: Health,
     /// What a request costs without any protocol; `None` if the run had only one round, or no system that serves clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -67,7 +67,7 @@ pub struct Manifest {
     pub counters: BTreeMap<String, BTreeMap<String, String>>,
     /// Number of rows by verdict, validity and reason.
     pub summary: Summary,
-    /// What the run said about conditions that change its figures, and about parts that it left out.
+    /// What the run said about conditions that change its numbers, and about parts that it left out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remarks: Vec<String>,
     /// BLAKE3 hash of each other file in the folder, in hexadecimal.
@@ -169,9 +169,9 @@ pub struct Machine {
     pub arch: String,
     /// Processor model.
     pub cpu_model: String,
-    /// Number of logical processors.
+    /// Number of logical CPUs.
     pub cores: u32,
-    /// Number of processors that this process may use: its affinity, limited by the quota of its control group, rounded down.
+    /// Number of CPUs that this process may use: its affinity, limited by the quota of its control group, rounded down.
     pub effective_cpus: u32,
     /// Number of NUMA nodes.
     pub numa_nodes: u32,
@@ -215,9 +215,9 @@ impl Machine {
 pub struct Health {
     /// Load average over one minute.
     pub load_1m: Option<f64>,
-    /// Share of processor time that the hypervisor gave to other guests, 0 to 1.
+    /// Share of CPU time that the hypervisor gave to other guests, 0 to 1.
     pub steal_fraction: Option<f64>,
-    /// Pressure: percentage of the last ten seconds in which a task waited for a processor.
+    /// Pressure: percentage of the last ten seconds in which a task waited for a CPU.
     pub psi_cpu_some_10s: Option<f64>,
     /// The same for the disk.
     pub psi_io_some_10s: Option<f64>,

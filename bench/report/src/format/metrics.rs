@@ -56,7 +56,7 @@ metrics! {
     OFFERED = stored("offered_per_s", PerSecond, "operations due; empty for a closed loop").shown("offered\n/s");
     THROUGHPUT = stored("throughput_per_s", PerSecond, "operations completed").shown("throughput\n/s");
     ERRORS = stored("errors", Count, "operations that were refused, certainly failed, or were due and never sent");
-    UNKNOWN = stored("unknown", Count, "operations that timed out, so that their outcome is unknown");
+    UNKNOWN = stored("unknown", Count, "operations whose outcome is unknown, such as after a timeout");
     CPU = stored("cpu_us_per_op", Microseconds, "CPU time per operation, of all replicas and load generators").shown("CPU\nµs/op");
     CLIENT_CPU = stored("client_cpu_us_per_op", Microseconds, "CPU time per operation, of all load generators").at(&["cpu_us_per_op_by_role", "client"]);
     LEADER_CPU = stored("leader_cpu_us_per_op", Microseconds, "CPU time per operation, of the leader; in a row with the switch `roles=rotating` or with leaders on several replicas, of the busiest replica").at(&["cpu_us_per_op_by_role", "leader"]);
@@ -173,7 +173,7 @@ metrics! {
     ERROR_MAX = ERROR.part("max", "error\nmax");
     OPERATIONS = THROUGHPUT.shown("ops/s");
     RANK = derived("rank", Count, "the place among the systems of the cell; `=` marks a shared one", "rank");
-    FAILED = derived("failed", Count, "operations that were refused, never sent or timed out, in all rounds", "failed");
+    FAILED = derived("failed", Count, "operations that were refused, never sent or left with an unknown outcome, in all rounds", "failed");
     TOLERATES = derived("tolerates", Text, "the faults under which the system keeps its guarantee", "tolerates");
     GUARANTEE = derived("guarantee", Text, "`strong` means linearizable; `eventual` means that reads may be stale", "guarantee");
     REPLICA_SITES = derived("sites", Text, "sites of the replicas", "replicas at");

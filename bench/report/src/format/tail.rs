@@ -64,7 +64,7 @@ pub enum Cause {
     Disk,
     /// Messages were on their way, or no stall explains the wait for them.
     Network,
-    /// A process waited for a processor or computed, or the host machine stood still, or the load generator was late for no other reason.
+    /// A process waited for a CPU or computed, or the host stood still, or the load generator was late for no other reason.
     Processor,
     /// A replica made or restored a snapshot. Writing it counts as `disk`.
     Snapshot,

@@ -213,7 +213,7 @@ impl<'a> Trend<'a> {
         let key = format!(
             "The course has the medians of the last {SHOWN_RUNS_MAX} runs, from 0, with a gap where parameters changed. Changes are the \
              last {SHOWN_CHANGES_MAX} that qlab compare shows, each with its commit, or a drift with its first and last commit. ! marks a change \
-             that the host does not explain; for speeds, it is that of the ratio to the baseline."
+             that the host does not explain; for speeds, it is that of the ratio to a base, usually the baseline."
         );
         answer
             + &String::from_iter(courses.chunk_by(|(a, _), (b, _)| a.0 == b.0).map(table))

@@ -80,7 +80,7 @@ pub(crate) fn table(cells: &[Cell], with_estimates: bool) -> Option<Layout> {
     let caption = format!(
         "{}. at it: at the highest rate that passed. beyond it: at the end of the same search. overload, drained after: from the first round, in which clients offer \
              1.5 times its capacity for two seconds; the throughput meanwhile relative to that capacity, and the time until the backlog \
-             was answered or timed out.{estimates} Load: {}{}",
+             had completed or failed.{estimates} Load: {}{}",
         if has_intervals { estimated_definition(&capacities) } else { definition(&capacities) },
         shared_parameters(cells),
         if is_host_late { &late } else { "" }

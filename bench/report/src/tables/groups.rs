@@ -255,7 +255,7 @@ pub(crate) fn layout(cells: &[Cell], extent: Extent) -> Option<Layout> {
         .if_known();
     let mut caption = "Each group orders only its own keys, so there is no order between groups".to_owned();
     if all.iter().any(|it| it.best().is_some()) {
-        caption += ". best: the fewest groups that no other number beats by the 95% CI of their ratio, or the best metric if there is no interval";
+        caption += ". best: the fewest groups that no other number beats by the 95% CI of their ratio, or the best value if there is no interval";
     }
     if rows.iter().any(|(_, line)| !leaders(line).value.is_empty()) {
         caption += ". groups led: by replica 0, replica 1 and so on, in each round";

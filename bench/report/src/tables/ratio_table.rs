@@ -217,9 +217,9 @@ fn caption(rows: &[Pair], rounds: usize) -> String {
         if is_exact { ("exact ", "; fewer than six give a median and min–max") } else { ("", "") };
     let means = format!(
         "Geometric mean of the ratios of each round, with its {exact}95% CI. An asterisk: the interval excludes 1. Chance \
-         alone causes this in at most one of 20 metrics."
+         alone causes this in at most one of 20 ratios."
     );
-    let gaps = format!("In parentheses: only these rounds have both metrics{few}.");
+    let gaps = format!("In parentheses: only these rounds have both values{few}.");
     let sentences = [
         (has_intervals, &means[..]),
         (!has_intervals, "Median and min–max of the ratios of each round."),

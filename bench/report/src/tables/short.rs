@@ -6,10 +6,17 @@ pub(crate) mod names;
 mod remarks;
 mod sites;
 
+use std::collections::BTreeSet;
+
 use self::names::Names;
 pub(crate) use self::remarks::remarks;
-use crate::analysis::{objective::Objective, parameters::shared_parameters};
-use crate::format::{metrics::VERDICT, origin::Origin};
+use crate::analysis::{
+    capacity::{Capacity, capacities},
+    objective::Objective,
+    parameters::shared_parameters,
+    view::Line,
+};
+use crate::format::{metrics::VERDICT, numbers::count, origin::Origin};
 use crate::tables::{
     answer,
     layout::{Layout, on_one_line},
@@ -85,10 +92,28 @@ fn narrowed(mut layout: Layout, headings: &[&str], cells: &[Cell], width: u16) -
     layout
 }
 
+/// What a table leaves out that has so many rows of the full tables, and so many failed operations. Each sentence ends with a space.
+fn omissions(cells: &[Cell], rows_shown: usize, failed_shown: u64) -> String {
+    let lines = Line::fixed(cells);
+    let failed: u64 = lines.iter().map(|line| line.failed()).sum();
+    let mut text = String::new();
+    if failed > failed_shown {
+        text += &format!("In all, {} operations failed. ", count(failed as f64));
+    }
+    match (lines.len() + capacities(cells).len()).saturating_sub(rows_shown) {
+        0 => text,
+        1 => text + "--all has one more row. ",
+        more => format!("{text}--all has {more} more rows. "),
+    }
+}
+
 /// How the rounds of these rows are joined, and the parameters that they share: `Medians of 3 rounds; values of 256 B, 10k keys.`
 fn conditions(cells: &[Cell]) -> String {
-    let rounds = match cells.iter().map(|cell| cell.round).max() {
-        Some(rounds @ 2..) => format!("Medians of {rounds} rounds"),
+    let fixed = Line::fixed(cells).into_iter().map(|line| line.repeats);
+    let rounds = BTreeSet::from_iter(fixed.chain(capacities(cells).iter().map(Capacity::rounds)));
+    let rounds = match (rounds.first(), rounds.last()) {
+        (Some(fewest), Some(most)) if fewest < most => format!("Medians of {fewest} to {most} rounds"),
+        (_, Some(rounds @ 2..)) => format!("Medians of {rounds} rounds"),
         _ => "One round".to_owned(),
     };
     // The overload at the end of a search is no parameter of its row.

@@ -42,7 +42,7 @@ impl Omission {
     fn words(&self) -> String {
         match self {
             Self::FewRounds => format!("a test needs {ROUNDS_MIN} rounds with a result in each run"),
-            Self::NoFigure => "a run has no metric of it, or only a bound".to_owned(),
+            Self::NoFigure => "a run has no value of it, or only a bound".to_owned(),
             Self::NoResult { run, flaws } => {
                 format!("every round of the {} run is {}", ORDINALS[*run], flaws.join(" or "))
             }

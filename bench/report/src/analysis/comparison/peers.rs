@@ -2,7 +2,7 @@
 //!
 //! The ratio to the baseline has the noise of two systems, and the baseline is the noisiest one. The mean of several systems has far less.
 //! But they may share the code that has changed. So this test decides only what the first one has left open, and only if the ratio to the
-//! baseline has moved the same way.
+//! baseline has moved at least half as far: the baseline then agrees more with the other systems than with this one.
 
 use super::{Change, Figure, Measured, Side, shift::Shift, turns};
 use crate::analysis::interval::RoundRatio;
@@ -34,7 +34,7 @@ pub(super) fn decide(figures: &mut [Figure], runs: [&Measured<'_>; 2]) {
         shift.p = shift.p_of_turns.map(|p| (p * tests).min(1.0));
         shift.decide(&figure.quantity, figure.threshold);
         let to_baseline = figure.deciding();
-        let agrees = to_baseline.value * shift.value.signum() > figure.threshold / 2.0;
+        let agrees = to_baseline.value * shift.value.signum() > shift.value.abs() / 2.0;
         if to_baseline.finding.rounds().is_some() && agrees && shift.finding.change() != Change::None {
             figure.change = shift.finding.change();
             figure.relative = Some((BASE.to_owned(), shift));
@@ -45,7 +45,7 @@ pub(super) fn decide(figures: &mut [Figure], runs: [&Measured<'_>; 2]) {
 /// The change of the ratio to the geometric mean of the peers. Those that have changed most in either direction are left out.
 fn shift(own: &Figure, mut peers: Vec<&Figure>, runs: [&Measured<'_>; 2]) -> Option<Shift> {
     peers.sort_by(|a, b| a.deciding().value.total_cmp(&b.deciding().value));
-    let extremes = (peers.len() + 1) / 4;
+    let extremes = peers.len() / 4;
     let peers = &peers[extremes..peers.len() - extremes];
     let rounds = runs.map(|run| {
         let mean = |place: &usize| {

@@ -100,20 +100,16 @@ impl Shift {
         })
     }
 
-    /// Half of Student's interval for the difference of the two runs' means, without pooling their variances.
-    pub(super) fn spread_of_means(&self) -> f64 {
+    /// Makes the interval at least as wide as Student's intervals of both runs together.
+    pub(super) fn widen(&mut self) {
         let half_width = |values: &Vec<f64>| match values.len() {
             0 | 1 => 0.0,
             count => student::quantile(CONFIDENCE, count - 1) * (squares(values) / (count * (count - 1)) as f64).sqrt(),
         };
         let [before, after] = known(&self.samples).each_ref().map(half_width);
-        before.hypot(after)
-    }
-
-    /// Makes the interval reach at least so far from the estimate.
-    pub(super) fn widen(&mut self, half_width: f64) {
         if let Some(Estimate { value, interval }) = &mut self.estimate {
-            *interval = interval.start().min(*value - half_width)..=interval.end().max(*value + half_width);
+            let reach = before.hypot(after);
+            *interval = interval.start().min(*value - reach)..=interval.end().max(*value + reach);
         }
     }
 

@@ -60,7 +60,7 @@ pub(super) static LIST: &[Definition] = &[
     figure("memory", "memory_peak_bytes", MEMORY_PEAK.shown("peak memory of\nthe largest replica"), Context, Whole(|it| it.cell.memory_peak_bytes)),
     // Failures.
     figure("failed", "failed", FAILED, Context, Whole(|it| Some(it.cell.failures()?.0))).join(Total),
-    figure("failed share", "failed_share", own(Unit::Share, "operations that were refused, never sent or timed out, among all"), Failure, Share(|it| it.cell.failures())).slack(RARE),
+    figure("failed share", "failed_share", own(Unit::Share, "operations that were refused, never sent or left with an unknown outcome, among all"), Failure, Share(|it| it.cell.failures())).slack(RARE),
     figure("outages", "outages", own(Count, "measurements without planned faults in which nothing was answered for half a second"), Failure, Whole(|it| it.outages())).join(Total),
     figure("checked", "judged_ops", JUDGED, Context, Whole(|it| Some(it.cell.judged_ops).filter(|ops| *ops > 0))).better(More).join(Total),
     figure("retries", "retries", RETRIES, Context, Whole(|it| it.cell.retries)).on(&[Main]).if_any(|it| it.retries > Some(0)),

@@ -44,11 +44,11 @@ pub enum Reason {
     Errors,
     /// Fewer than 1,000 of the requests that were due in the window were answered: too few for a p99.
     LowSamples,
-    /// Other programs and the hypervisor took more than 5 % of the time of the processors that the run may use, on any host machine.
+    /// Other programs and CPU steal took more than 5 % of the time of the CPUs that the run may use, on any host.
     /// Stolen time counts only as far as a fixed probe has lost it too. The kernel threads that write the replicas' data count as other programs. Or, without faults, a kernel that limits socket buffers to
     /// less than the transport asks for has dropped datagrams.
     MachineBusy,
-    /// The clocks of several host machines are uncertain by more than a tenth of the median latency. In studies, it is a tenth of the
+    /// The clocks of several hosts are uncertain by more than a tenth of the median latency. In studies, it is a tenth of the
     /// median time to reach half of the nodes, or of the median bound of a clock.
     Clock,
     /// A fault struck more than 100 ms late, or not at all.

@@ -63,11 +63,13 @@ pub(super) fn layout(cells: &[Cell], form: Form) -> Option<Layout> {
     table = table.column(FAILED, |(_, it)| number(count(it.failed() as f64))).only_if(has_failures);
     let load = &faults.first()?.line.first.load;
     let has_one_load = faults.iter().all(|it| it.line.first.load == *load);
+    let lines_shown = faults.iter().filter(|it| it.place == 0).count();
     let caption = format!(
-        "{}unavailable: longest time without a response; recovered: start of the first 100 ms with normal throughput{}. {}{}",
+        "{}unavailable: longest time without a response; recovered: start of the first 100 ms with normal throughput{}. {}{}{}",
         if has_one_load { format!("Load {load}; ") } else { String::new() },
         if is_cut_off { "; ≥: cut off by the next fault or the end of the window" } else { "" },
-        if has_failures { "" } else { "No operation failed. " },
+        if lines.iter().all(|it| it.failed() == 0) { "No operation failed. " } else { "" },
+        super::omissions(cells, lines_shown, faults.iter().map(Fault::failed).sum()),
         super::conditions(cells)
     );
     let expendable = Vec::from_iter(COLUMNS[ESSENTIAL_COLUMNS..].iter().rev().map(|it| it.heading));

@@ -131,7 +131,8 @@ fn of_service(
     let parts = if parts.is_empty() { String::new() } else { parts.join("; ") + ". " };
     let is_closed = |it: &Configuration<'_>| it.timed().is_some_and(|line| line.first.is_closed_loop());
     let stalls = if has(P99.heading) && all.iter().any(is_closed) { "A closed loop's p99 hides stalls. " } else { "" };
-    layout.caption = parts + stalls + &super::conditions(cells);
+    let rows = all.iter().map(|it| it.lines().count()).sum::<usize>() + searches.len();
+    layout.caption = parts + stalls + &super::omissions(cells, rows, all.iter().map(failed).sum()) + &super::conditions(cells);
     layout
 }
 
@@ -159,7 +160,7 @@ fn loads(all: &[Configuration<'_>]) -> Vec<String> {
         (None, None) => Vec::new(),
     };
     if all.iter().any(|it| it.timed().is_none() && it.capacity.is_some()) {
-        parts.push("p50 and p99 at the capacity".to_owned());
+        parts.push("a capacity has the p50 and p99 of its rate".to_owned());
     }
     parts
 }

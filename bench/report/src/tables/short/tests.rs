@@ -104,3 +104,32 @@ fn names_that_leave_the_numbers_no_room_share_a_column() {
         &["system|ops/s", "raft a_parameter_with_a_long_name=1 ", "raft a_"],
     );
 }
+
+#[test]
+fn cells_that_differ_in_more_than_their_load_keep_their_own_rows() {
+    let [saturated, latency] = measured("raft", 5e4);
+    let cells = [saturated, Cell { replicas: 5, ..latency }];
+    assert_begin(&rows(&cells), &["system|cell|load|", "raft|saturated|closed:64|", "raft|latency|open:2000|"]);
+}
+
+#[test]
+fn a_setting_is_compared_with_the_default_of_the_same_size() {
+    let with = |name, per_s| cell_of("raft", 1, per_s).named(name);
+    let cells = [
+        with("default/keys=1", 4e4),
+        with("default/keys=2", 2e4),
+        with("slow/keys=1", 1e4),
+        with("slow/keys=2", 1e4),
+    ];
+    let ends = ["raft|default|1|40k|1.00×", "raft|default|2|20k|1.00×", "raft|slow|1|10k|0.25×", "raft|slow|2|10k|0.50×"];
+    assert_begin(&rows(&cells)[1..], &ends);
+}
+
+#[test]
+fn the_caption_names_the_rows_and_failures_that_the_table_leaves_out() {
+    let (mut cells, _) = fault_run();
+    cells.push(Cell { errors: 5, ..cell_of("abd", 1, 1e4) });
+    let caption = layout(&cells, COLUMNS).unwrap().caption;
+    assert_has(&caption, &["In all, 5 operations failed. --all has one more row."]);
+    assert!(!caption.contains("No operation failed"), "{caption}");
+}
