@@ -4,6 +4,7 @@
 //! bottleneck, and the latency and the time until writes are visible are within the objective and do not grow.
 
 mod estimate;
+mod leeway;
 mod steps;
 
 use std::collections::BTreeMap;

@@ -132,6 +132,8 @@ pub(crate) struct Measured<'a> {
     cells: Vec<Cell>,
     /// The figures of each of these; none for a round that is no result.
     figures: Vec<BTreeMap<Quantity, f64>>,
+    /// For each round of a search, the [leeway](crate::analysis::capacity::Capacity::leeway) of its capacity. Searches come first.
+    leeways: Vec<f64>,
     rounds: BTreeSet<u32>,
     /// The places in `cells` of the rounds of each cell and system.
     rows: BTreeMap<(String, String), Vec<usize>>,
@@ -140,14 +142,18 @@ pub(crate) struct Measured<'a> {
 impl<'a> Measured<'a> {
     pub(crate) fn of(run: &'a Run) -> Self {
         let capacities = capacities(&run.cells);
-        let searches = capacities.iter().flat_map(|capacity| {
-            capacity.searches.iter().filter_map(|it| capacity.summary(it).zip(Round::of_search(it)))
-        });
+        let (mut searches, mut leeways) = (Vec::new(), Vec::new());
+        for capacity in &capacities {
+            searches.extend(
+                capacity.searches.iter().filter_map(|it| capacity.summary(it).zip(Round::of_search(it))),
+            );
+            leeways.resize(searches.len(), capacity.leeway(&run.cells));
+        }
         let fixed =
             run.cells.iter().filter(|it| Objective::of(it).is_none()).map(|it| (it.clone(), Round::of(it)));
         let (figures, cells) =
-            searches.chain(fixed).map(|(cell, round)| (figures_of(&cell, &round), cell)).unzip();
-        Self::with(&run.manifest, cells, figures)
+            searches.into_iter().chain(fixed).map(|(cell, round)| (figures_of(&cell, &round), cell)).unzip();
+        Self { leeways, ..Self::with(&run.manifest, cells, figures) }
     }
 
     /// The same on a cluster with this network.
@@ -170,6 +176,7 @@ impl<'a> Measured<'a> {
             rounds: cells.iter().map(|cell| cell.round).collect(),
             cells,
             figures,
+            leeways: Vec::new(),
             rows,
         }
     }
@@ -193,7 +200,8 @@ impl<'a> Measured<'a> {
                 (cells[*place].cell, cells[*place].place) = (other.cell.clone(), other.place.clone());
             }
         }
-        Some(Self::with(self.manifest, cells?, self.figures.clone()).on(self.network))
+        let renamed = Self::with(self.manifest, cells?, self.figures.clone()).on(self.network);
+        Some(Self { leeways: self.leeways.clone(), ..renamed })
     }
 
     /// The first round of each cell and system, in the order of tables.
@@ -205,6 +213,10 @@ impl<'a> Measured<'a> {
 
     fn places(&self, side: Side<'_>) -> &[usize] {
         self.rows.get(&(side.cell.to_owned(), side.system.to_owned())).map_or(&[], |places| places)
+    }
+
+    fn leeway(&self, side: Side<'_>) -> f64 {
+        self.places(side).iter().find_map(|place| self.leeways.get(*place)).copied().unwrap_or(0.0)
     }
 
     fn rounds_of(&self, side: Side<'_>) -> impl Iterator<Item = &Cell> + Clone {
@@ -353,10 +365,11 @@ impl Figure {
                 turns::shift(runs, [side, base], &quantity).or_else(|| Shift::of(&ratios, &quantity))?;
             Some((name_of_base(side, base).to_owned(), shift))
         });
-        // A search begins where that of the round before has ended. So ranks overstate what its rounds show.
         if quantity.is_capacity() {
-            absolute.widen();
-            relative.iter_mut().for_each(|(_, shift)| shift.widen());
+            for shift in relative.iter_mut().map(|(_, shift)| shift).chain([&mut absolute]) {
+                let lower = runs[usize::from(shift.value < 0.0)];
+                shift.widen(lower.leeway(side));
+            }
         }
         // One operation at a time shares nothing, unless a store exchanges its writes in rounds. A mix is drawn by chance, and a program
         // may send messages by a timer.

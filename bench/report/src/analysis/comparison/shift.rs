@@ -100,15 +100,19 @@ impl Shift {
         })
     }
 
-    /// Makes the interval at least as wide as Student's intervals of both runs together.
-    pub(super) fn widen(&mut self) {
+    /// For a capacity. A search begins where that of the round before has ended, so ranks overstate what its rounds show. The interval
+    /// reaches at least as far as Student's intervals of both runs together, and as `leeway`.
+    pub(super) fn widen(&mut self, leeway: f64) {
         let half_width = |values: &Vec<f64>| match values.len() {
             0 | 1 => 0.0,
-            count => student::quantile(CONFIDENCE, count - 1) * (squares(values) / (count * (count - 1)) as f64).sqrt(),
+            count => {
+                student::quantile(CONFIDENCE, count - 1)
+                    * (squares(values) / (count * (count - 1)) as f64).sqrt()
+            }
         };
         let [before, after] = known(&self.samples).each_ref().map(half_width);
         if let Some(Estimate { value, interval }) = &mut self.estimate {
-            let reach = before.hypot(after);
+            let reach = before.hypot(after).max(leeway);
             *interval = interval.start().min(*value - reach)..=interval.end().max(*value + reach);
         }
     }
@@ -162,6 +166,11 @@ impl Shift {
             }
             _ => Finding::CannotTell(self.rounds_needed(threshold)),
         };
+    }
+
+    /// Withdraws a finding.
+    pub(super) fn leave_open(&mut self, threshold: f64) {
+        self.finding = Finding::CannotTell(self.rounds_needed(threshold));
     }
 
     /// Decides by the values, and by the test if it took part in one. All rounds must agree, unless one `is_enough`.

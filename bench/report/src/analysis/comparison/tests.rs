@@ -234,16 +234,25 @@ fn a_change_must_exceed_that_of_the_same_etcd() {
 }
 
 #[test]
-fn a_capacity_changes_only_by_more_than_its_own_intervals_allow() {
-    let run = |per_s: [f64; 4]| {
-        let search = |system: &'static str, round, per_s: f64| {
-            [searched(per_s, 1), searched(1.12 * per_s, 90)].map(|it| Cell { system: system.into(), round, ..it })
-        };
-        run_of((1..).zip(per_s).flat_map(|(round, own)| [search(FLOOR, round, 9e5), search("raft", round, own)]).flatten())
+fn a_capacity_changes_only_by_more_than_its_rounds_and_a_flat_latency_allow() {
+    // At 45k per second, the latency is `p99_ms`.
+    let run = |per_s: [f64; 4], p99_ms| {
+        let mut cells = Vec::new();
+        for (round, own) in (1..).zip(per_s) {
+            let of_floor =
+                [searched(9e5, 1), searched(1e6, 900)].map(|it| Cell { system: FLOOR.into(), ..it });
+            let mut windows = vec![searched(own, 1), searched(1.12 * own, 900)];
+            windows.extend((own < 40e3).then(|| searched(45e3, p99_ms)));
+            cells.extend(windows.into_iter().chain(of_floor).map(|it| Cell { round, ..it }));
+        }
+        run_of(cells)
     };
-    let concluded = |before, after| conclusion(&compare(&run(before), &run(after)).unwrap());
-    assert_eq!(concluded([35e3, 50e3, 35e3, 45e3], [31e3, 18e3, 28e3, 25e3]), Conclusion::NotWorse);
-    assert_eq!(concluded([40e3, 45e3, 40e3, 40e3], [25e3, 28e3, 25e3, 25e3]), Conclusion::Worse);
+    let concluded =
+        |before, after, p99_ms| conclusion(&compare(&run(before, 900), &run(after, p99_ms)).unwrap());
+    let (steady, lower) = ([40e3, 45e3, 40e3, 40e3], [25e3, 28e3, 25e3, 25e3]);
+    assert_eq!(concluded(steady, lower, 900), Conclusion::Worse);
+    assert_eq!(concluded(steady, lower, 15), Conclusion::NotWorse, "the earlier capacity nearly passes");
+    assert_eq!(concluded([35e3, 63e3, 35e3, 45e3], [33e3, 18e3, 28e3, 25e3], 900), Conclusion::NotWorse);
 }
 
 #[test]

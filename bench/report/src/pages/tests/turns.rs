@@ -207,3 +207,18 @@ fn a_loss_that_the_noise_of_the_baseline_hides_is_found_against_the_other_system
     let others_gain = |system: &str| if [FLOOR, "pbft"].contains(&system) { 1.0 } else { 1.2 };
     assert_eq!(worse(&others_gain), [""; 0], "all other systems gain");
 }
+
+#[test]
+fn a_change_to_the_baseline_counts_if_its_own_or_its_shared_part_exceeds_the_threshold() {
+    let worse = |floor: f64, raft: f64, others: f64| {
+        let run = |[floor, raft, others]: [f64; 3]| {
+            let systems =
+                [(FLOOR, floor), ("raft", raft), ("epaxos", others), ("pbft", others), ("abd", others)];
+            let cells = saturated(8, &systems.map(|(system, speed)| (system, 6e4 * speed)));
+            Run { dir: "run".into(), manifest: manifest("headline"), cells }
+        };
+        let figures = compare(&run([1.0; 3]), &run([floor, raft, others])).unwrap().figures;
+        figures.iter().filter(|it| it.change == Change::Worse).count()
+    };
+    assert_eq!([worse(1.08, 0.96, 1.0), worse(1.0, 0.85, 1.0), worse(1.0, 0.85, 0.85)], [0, 1, 4]);
+}
