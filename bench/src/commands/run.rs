@@ -225,7 +225,7 @@ fn present(args: &RunArgs, plan: &Plan, summary: &Summary) -> anyhow::Result<Exi
     } else {
         let short = internal::short(&summary.cells, console::width());
         format!(
-            "{short}Add --all for the full tables. The report has them, and charts:\n{}\n",
+            "{short}The report has charts. For the full tables, pass its path to qlab report:\n{}\n",
             page.display()
         )
     };

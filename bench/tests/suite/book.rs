@@ -33,7 +33,6 @@ fn the_short_table_of_every_published_run_fits_80_columns() {
     let plans = entries(&in_repository("results/runs"));
     for dir in plans.iter().flat_map(|plan| entries(plan)).flat_map(|machine| entries(&machine)) {
         let text = short(&Run::read(&dir).unwrap().cells, None);
-        println!("{}\n{text}", dir.display());
         assert!(text.lines().all(|line| line.chars().count() <= 80), "{}\n{text}", dir.display());
         assert!(text.starts_with("system ") && !text.contains(['?', '*']), "{}\n{text}", dir.display());
     }

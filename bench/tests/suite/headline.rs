@@ -64,7 +64,10 @@ fn compare_takes_the_published_run_and_it_and_trend_are_short() {
 
     let compared = qlab_in(dir.path(), "compare --plan headline HEAD~1 HEAD").stdout;
     let lines = Vec::from_iter(compared.lines());
-    assert!(lines[1].ends_with("-ea8ffa, commit 5625f9f5") && lines.len() <= LINES_MAX, "{compared}");
+    assert!(
+        lines[1].ends_with("-ea8ffa, measured at commit 5625f9f5") && lines.len() <= LINES_MAX,
+        "{compared}"
+    );
 
     let trend = printed_in(dir.path(), "trend headline");
     assert!(trend.starts_with("headline has 3 stored runs") && trend.lines().count() <= LINES_MAX, "{trend}");

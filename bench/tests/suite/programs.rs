@@ -66,7 +66,9 @@ fn the_floor_is_linearizable_and_its_set_converges() {
 fn a_workload_without_keys_has_none_in_its_table_and_gets_an_answer() {
     let flags = "--workload pn-counter --load open:500 --warmup 0s --measure 500ms --repeats 1";
     let ended = qlab_in(temp_dir().path(), &format!("run --system maelstrom-floor {flags}")).exits(0);
-    ended.prints("50 % reads, 16 connections").prints("With open:500, maelstrom-floor has a p50");
+    let words = ended.stdout.replace('\n', " ");
+    assert!(words.contains("50 % reads, 16 connections"), "{ended}");
+    ended.prints("With open:500, maelstrom-floor has a p50");
 }
 
 #[test]

@@ -146,6 +146,9 @@ fn costs_are_compared_between_revisions_and_files() {
     assert!(gain["better"] == 1 && gain["worse"] == 0 && gain["figures"][0]["system"] == "raft", "{gain}");
     compare("main results/costs.csv").exits(0).prints("None of 231 costs has changed.");
     compare("main other.csv --markdown").exits(3).prints("Not compared: instructions");
+    qlab_in(dir.path(), "compare HEAD~1 HEAD")
+        .exits(1)
+        .says("HEAD~1 is a git revision, not a run: add --plan");
     compare("HEAD~2 HEAD").exits(2).says("HEAD~2 has no results/costs.csv");
     compare("v9 HEAD").exits(2).says("neither a file nor a git revision");
 }

@@ -135,11 +135,14 @@ fn joined(mut singles: Vec<Configuration<'_>>) -> Option<Vec<Configuration<'_>>>
         return None;
     }
     // A plan may have a cell for each kind of load, which differ in nothing else.
-    let has_cell_for_each_kind = BTreeSet::from_iter(singles.iter().map(|it| (it.kind(), &it.place.cell))).len() == kinds;
+    let has_cell_for_each_kind =
+        BTreeSet::from_iter(singles.iter().map(|it| (it.kind(), &it.place.cell))).len() == kinds;
     let agree = |a: &Configuration<'_>, b: &Configuration<'_>| {
-        (&a.first.system, &a.place.varied) != (&b.first.system, &b.place.varied) || differ_only_in_load(a.first, b.first)
+        (&a.first.system, &a.place.varied) != (&b.first.system, &b.place.varied)
+            || differ_only_in_load(a.first, b.first)
     };
-    let has_one_setting = has_cell_for_each_kind && singles.iter().all(|a| singles.iter().all(|b| agree(a, b)));
+    let has_one_setting =
+        has_cell_for_each_kind && singles.iter().all(|a| singles.iter().all(|b| agree(a, b)));
     let mut all = BTreeMap::<_, Configuration<'_>>::new();
     for mut single in singles {
         if has_one_setting {
@@ -152,7 +155,8 @@ fn joined(mut singles: Vec<Configuration<'_>>) -> Option<Vec<Configuration<'_>>>
             (closed.or(single.closed), open.or(single.open), capacity.or(single.capacity));
         all.insert(key, Configuration { load: None, closed, open, capacity, ..single });
     }
-    let is_complete = |it: &Configuration<'_>| it.lines().count() + usize::from(it.capacity.is_some()) == kinds;
+    let is_complete =
+        |it: &Configuration<'_>| it.lines().count() + usize::from(it.capacity.is_some()) == kinds;
     all.values().all(is_complete).then(|| all.into_values().collect())
 }
 
@@ -160,7 +164,8 @@ fn differ_only_in_load(a: &Cell, b: &Cell) -> bool {
     let parameters = |it: &Cell| {
         let mut switches = it.plain_switches();
         switches.remove(OBJECTIVE);
-        let requests = (it.value_bytes, it.read_fraction, it.keys, it.key_distribution.clone(), it.connections);
+        let requests =
+            (it.value_bytes, it.read_fraction, it.keys, it.key_distribution.clone(), it.connections);
         (requests, it.replicas, it.durability, switches)
     };
     parameters(a) == parameters(b)
@@ -236,8 +241,11 @@ impl<'a> Configuration<'a> {
         let is_own_system = other.first.system == self.first.system;
         let has_same_mix = other.first.read_fraction == self.first.read_fraction;
         // A parameter that only one of the two has, such as an option of its system, tells nothing apart.
-        let has_same_values =
-            other.place.varied.iter().all(|(key, value)| self.place.varied.get(key).is_none_or(|it| it == value));
+        let has_same_values = other
+            .place
+            .varied
+            .iter()
+            .all(|(key, value)| self.place.varied.get(key).is_none_or(|it| it == value));
         let is_same_cell = other.place.cell == self.place.cell;
         let suits = match base {
             Base::System(system) => other.first.system == system && is_same_cell && has_same_values,

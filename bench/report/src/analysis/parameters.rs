@@ -130,6 +130,6 @@ fn switches(cell: &Cell) -> Option<String> {
     others.map(|(name, value)| format!("{name}={value}")).reduce(|all, next| format!("{all} {next}"))
 }
 
-fn counted(number: &str, noun: &str) -> String {
+pub(crate) fn counted(number: &str, noun: &str) -> String {
     format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
 }

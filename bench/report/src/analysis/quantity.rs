@@ -341,7 +341,7 @@ mod tests {
     #[test]
     fn every_measured_number_that_a_table_shows_of_a_row_is_listed() {
         let parameters = "replicas value_bytes read_fraction keys connections";
-        let of_several_rows = "rank change noise";
+        let of_several_rows = "rank ratio change noise";
         let of_campaigns = "simulations faults_effective simulated_hours operations_judged broken";
         let others = [parameters, of_several_rows, of_campaigns].join(" ");
         let shown = metrics::all().filter(|it| !it.heading.is_empty() && it.unit != Unit::Text);

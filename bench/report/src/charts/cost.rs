@@ -27,8 +27,7 @@ pub(crate) fn draw_on(sheet: Sheet<'_>, name: &str, cells: &[Cell]) -> Option<St
     let roles = if own.iter().any(|cell| cell.rotates_leader()) { &ROLES_WITH_ROTATION } else { &ROLES };
     let roles = &roles[..bars.iter().map(|(_, parts)| parts.len()).max().unwrap_or(0)];
     let title = format!("µs of CPU time per operation, under {} in the cell {name}", own.first()?.load);
-    Bars::new(&title, roles, bars, count)
-        .draw(sheet)
+    Bars::new(&title, roles, bars, count).draw(sheet)
 }
 
 fn bar(system: &str, cells: &[&Cell]) -> Option<Bar> {
@@ -40,7 +39,9 @@ fn bar(system: &str, cells: &[&Cell]) -> Option<Bar> {
     let client = median(&|cell| cell.cpu_us_per_op_by_role.client).unwrap_or(0.0);
     let parts = match median(&|cell| cell.cpu_us_per_op_by_role.leader) {
         // The medians of the parts need not add up to that of the whole.
-        Some(_) if median(&|cell| Some(cell.replicas.into())) == Some(1.0) => vec![client, (all - client).max(0.0)],
+        Some(_) if median(&|cell| Some(cell.replicas.into())) == Some(1.0) => {
+            vec![client, (all - client).max(0.0)]
+        }
         Some(leader) => vec![client, leader, (all - client - leader).max(0.0)],
         None => vec![client, 0.0, 0.0, (all - client).max(0.0)],
     };

@@ -13,7 +13,7 @@ use crate::analysis::{
 use crate::format::{
     extras::Extras,
     faults::has_struck,
-    numbers::{count, nanoseconds, or_absent},
+    numbers::{as_typed, count, nanoseconds, or_absent},
     origin::Origin,
     place::{LOAD, short_name},
 };
@@ -144,7 +144,8 @@ fn of_loads(cells: &[Cell]) -> Option<String> {
     let sign = if is_closed { -1.0 } else { 1.0 };
     rows.sort_by_key(|row| (sign * 1e3 * median(figure(row)).unwrap_or(0.0)) as i64);
     let (best, worst) = (rows.first()?, rows.last()?);
-    let [name, other] = names([best, worst].map(|row| (&row.first.system[..], &row.first.cell[..])));
+    let settings = [best, worst].map(|row| in_words(row.first));
+    let [name, other] = names([(&best.first.system, &settings[0]), (&worst.first.system, &settings[1])]);
     let (own, others) = (figure(best)?, figure(worst)?);
     let p99 = |row: &Row<'_>| or_absent(median(row.p99_ns), nanoseconds);
     let with_p99 = |words: &str| best.p99_ns.map(|_| format!("{words}{}", p99(best))).unwrap_or_default();
@@ -178,8 +179,8 @@ fn of_loads(cells: &[Cell]) -> Option<String> {
     };
     let doubt = if rows.len() == 1 { String::new() } else { certainty(&compared) };
     let is_one_of_many =
-        best.first.cell == worst.first.cell && best.first.place().varied.keys().any(|key| key != LOAD);
-    let place = if is_one_of_many { format!(" in {}", best.first.cell) } else { String::new() };
+        settings[0] == settings[1] && best.first.place().varied.keys().any(|key| key != LOAD);
+    let place = if is_one_of_many { format!(" in {}", settings[0]) } else { String::new() };
     Some(format!("With {load}{place}, {text}{doubt}"))
 }
 
@@ -204,6 +205,13 @@ fn setting((system, mut place): (&str, Place), has_options: bool) -> Place {
         .varied
         .extend(own.into_iter().filter(|_| has_options).map(|(key, it)| (short_name(&key).into(), it)));
     place
+}
+
+/// A cell's name, with its values as people type them: `cell/entry_bytes=32 KiB`.
+fn in_words(cell: &Cell) -> String {
+    let place = cell.place();
+    let value = |(key, value): (&String, &String)| format!("/{}={}", short_name(key), as_typed(key, value));
+    place.cell.clone() + &place.varied.iter().map(value).collect::<String>()
 }
 
 /// The names of two rows: their systems, and their cells if those differ.
@@ -263,7 +271,7 @@ mod tests {
                 cell_of(system, 1, per_s).named(format!("cell/{system}.batching={is_on}"))
             });
         let said = sentence(&cells);
-        assert_eq!(said.matches("=true").count() % 2, 0, "{said}");
+        assert_eq!(said.matches("batching=").count(), 1, "{said}");
         assert!(
             [["90k", "30k"], ["60k", " 1k"]].iter().any(|pair| pair.iter().all(|it| said.contains(it))),
             "{said}"

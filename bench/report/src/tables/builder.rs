@@ -14,8 +14,7 @@ use crate::format::{
 use crate::tables::layout::{Entry, Layout, number, word};
 use crate::{Validity, Verdict, spread::Spread};
 
-const FAILED_LEGEND: &str =
-    "failed: operations that were refused, never sent or left with an unknown outcome, in all rounds of the row";
+const FAILED_LEGEND: &str = "failed: operations that were refused, never sent or left with an unknown outcome, in all rounds of the row";
 
 /// The columns of brief tables, the most important ones first.
 const BRIEF: &[Metric] = {

@@ -150,10 +150,13 @@ impl Comparison {
 
     fn result(&self) -> String {
         let gaps = Some(self.gaps().join("; ")).filter(|gaps| !gaps.is_empty());
+        let is_proven = self.figures.iter().any(|it| it.change != Change::None);
+        let is_open = !is_proven && conclusion(self) == Conclusion::Unknown;
+        let lead = if is_open { "Cannot tell whether the code has caused these changes" } else { "Changed" };
         let result = match (self.changes(), gaps) {
-            (Some(changes), Some(gaps)) => return format!("Changed: {changes}. Not tested: {gaps}."),
+            (Some(changes), Some(gaps)) => return format!("{lead}: {changes}. Not tested: {gaps}."),
             (None, Some(gaps)) => return format!("Cannot tell: {gaps}."),
-            (Some(changes), None) => format!("Changed: {changes}"),
+            (Some(changes), None) => format!("{lead}: {changes}"),
             (None, None) => self.without_changes(),
         };
         result + if self.left_out.is_empty() { "." } else { "; some rows were not compared." }
@@ -184,7 +187,8 @@ impl Comparison {
         // Without any floor, the first part has already named the times.
         let is_named = !self.has_bases() && unexplained.iter().all(|(it, _)| it.is_primary());
         let mut parts = [
-            (!absolute.is_empty())
+            // Changes that may be worse are among the absolute ones, and say more.
+            (!absolute.is_empty() && (is_named || unexplained.is_empty()))
                 .then(|| format!("of {} times and rates, {}", self.times().count(), tally(absolute))),
             (!is_named && !unexplained.is_empty())
                 .then(|| format!("{} may be worse, {}", unexplained.len(), examples(unexplained))),

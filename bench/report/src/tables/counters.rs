@@ -18,7 +18,7 @@ use crate::tables::{
     layout::{Layout, word},
 };
 
-const CAPTION: &str = "the protocol's own counters: all replicas together during the window, and per operation; median of the repeats";
+const CAPTION: &str = "the protocol's own counters: all replicas together during the window, and per operation; median of the rounds. The report explains each";
 
 /// A table for each system whose rows have counters.
 pub fn layouts(cells: &[Cell]) -> Vec<Layout> {

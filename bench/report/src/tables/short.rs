@@ -6,14 +6,15 @@ pub(crate) mod names;
 mod remarks;
 mod sites;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use self::names::Names;
 pub(crate) use self::remarks::remarks;
 use crate::analysis::{
     capacity::{Capacity, capacities},
     objective::Objective,
-    parameters::shared_parameters,
+    parameters::{counted, shared_parameters, usual_and_exceptions},
+    ratios::floor_of,
     view::Line,
 };
 use crate::format::{metrics::VERDICT, numbers::count, origin::Origin};
@@ -118,10 +119,24 @@ fn conditions(cells: &[Cell]) -> String {
     };
     // The overload at the end of a search is no parameter of its row.
     let own = cells.iter().filter(|cell| Objective::of(cell).is_none() || cell.fault_schedule.is_none());
-    match shared_parameters(own) {
+    let parts = [replicas(cells), shared_parameters(own)];
+    match Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join(", ") {
         shared if shared.is_empty() => format!("{rounds}."),
         shared => format!("{rounds}; {shared}."),
     }
+}
+
+/// `3 replicas (pbft: 4 replicas)`, without the baseline. Empty if a system has several sizes, which its rows then name.
+fn replicas(cells: &[Cell]) -> String {
+    let replicated = cells.iter().filter(|it| it.system != floor_of(&it.system) && it.replicas > 0);
+    let sizes = BTreeMap::from_iter(replicated.map(|it| ((&it.system, it.replicas), it)));
+    if BTreeSet::from_iter(sizes.keys().map(|(system, _)| system)).len() < sizes.len() {
+        return String::new();
+    }
+    let words = usual_and_exceptions(&Vec::from_iter(sizes.into_values()), |it| {
+        counted(&it.replicas.to_string(), "replica")
+    });
+    words.replace('`', "")
 }
 
 #[cfg(test)]

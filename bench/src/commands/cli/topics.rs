@@ -48,8 +48,8 @@ const USUAL: [(&str, &str); 11] = [
     ("replicas", "Replicas [default: 3; BFT: 4]"),
     ("value-bytes", "Size of a value [default: 256]"),
     ("read-fraction", "Share of reads [default: 0]"),
-    ("measure", "Duration of a measurement, such as 5s"),
-    ("repeats", "Rounds; an interval needs 2 or more"),
+    ("measure", "Window after a warm-up of 2s [default: 5s]"),
+    ("repeats", "Rounds (alias --rounds); a CI needs 2 or more"),
     ("all", "Print the full tables"),
     ("cluster", "reference, lan, cloud, here or a file"),
 ];
@@ -60,8 +60,12 @@ pub(super) fn of_run(flag: Arg) -> Arg {
 }
 
 pub(super) fn of_capacity(flag: Arg) -> Arg {
-    let own = [("slo", "Latency SLO"), ("precision", "Add rounds until within, such as 10%")];
-    arranged(flag, &[&USUAL[..], &own].concat())
+    let own = [
+        ("measure", "Window of each rate [default: 2s]"),
+        ("slo", "Latency SLO"),
+        ("precision", "Add rounds until within, such as 10%"),
+    ];
+    arranged(flag, &[&own, &USUAL[..]].concat())
 }
 
 fn arranged(mut flag: Arg, usual: &[(&str, &'static str)]) -> Arg {

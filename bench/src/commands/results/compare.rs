@@ -73,6 +73,15 @@ pub fn compare(args: &CompareArgs) -> anyhow::Result<ExitCode> {
     }
     let [(before, old_network, old_conditions), (after, new_network, new_conditions)] = match &args.plan {
         None => {
+            let is_revision =
+                |path: &&PathBuf| !path.exists() && history::commit_of(&path.to_string_lossy()).is_some();
+            if let Some(revision) = [&args.before, &args.after].into_iter().find(is_revision) {
+                anyhow::bail!(
+                    "{} is a git revision, not a run: add --plan NAME to compare the runs that two revisions have stored, or \
+                     --costs for their costs per operation. qlab ab builds and measures two revisions",
+                    revision.display()
+                );
+            }
             [&args.before, &args.after]
                 .into_iter()
                 .filter(|it| it.is_dir())
@@ -140,7 +149,11 @@ fn compare_costs(args: &CompareArgs) -> anyhow::Result<ExitCode> {
     } else if args.markdown {
         comparison.markdown(args.all)
     } else {
-        comparison.text(console::width(), args.all)
+        let (before, after) = (args.before.display(), args.after.display());
+        let subject = format!(
+            "Messages, bytes, fsyncs, signatures, allocations and instructions per operation, as stored in {before} and {after}:"
+        );
+        console::paragraph(&subject) + &comparison.text(console::width(), args.all)
     })?;
     Ok(exit_code(comparison.conclusion()))
 }

@@ -36,7 +36,11 @@ impl<'a> Preface<'a> {
                 continue;
             }
             let changes = if manifest.code.git_dirty { " with changes" } else { "" };
-            lines.push(format!("{side}: run {}, commit {}{changes}", manifest.run, manifest.code.commit()));
+            lines.push(format!(
+                "{side}: run {}, measured at commit {}{changes}",
+                manifest.run,
+                manifest.code.commit()
+            ));
         }
         let words = |it: &Difference| format!("{} {} instead of {}", it.condition, it.after, it.before);
         if !self.differences.is_empty() {

@@ -37,7 +37,7 @@ impl Comparison {
         let mut caption = self.label();
         if chosen.iter().any(|it| it.relative.is_some()) {
             caption = format!(
-                "{caption} ÷ marks the change of a ratio to a base, usually the unreplicated server."
+                "{caption} ÷: the metric was first divided by that of another system in the same run, usually the unreplicated one."
             )
             .trim_start()
             .to_owned();

@@ -111,10 +111,11 @@ fn of_service(
         .if_known()
         .column(FAILED, |(_, it)| number(count(failed(it) as f64)))
         .only_if(all.iter().any(|it| failed(it) > 0));
-    // A closed loop sends nothing while it waits, so its p99 hides stalls.
+    // A closed loop sends nothing while it waits, so its p99 hides stalls, and its p50 follows from the throughput.
     let has_only_closed_loops = all.iter().all(|it| it.open.is_none() && it.capacity.is_none());
-    let expendable = has_only_closed_loops.then_some(&P99).into_iter().chain(COSTS.iter().rev());
-    let expendable = expendable.chain([&NEXT_RATE, &VISIBLE_BRIEF]).map(|it| it.heading);
+    let first: &[Metric] = if has_only_closed_loops { &[P99, FSYNCS, P50] } else { &[] };
+    let expendable =
+        first.iter().chain(COSTS.iter().rev()).chain([&NEXT_RATE, &VISIBLE_BRIEF]).map(|it| it.heading);
     let mut layout = super::narrowed(table.layout(String::new()), &Vec::from_iter(expendable), cells, width);
     let has = |heading: &str| layout.headings.iter().any(|it| it == heading);
     let mut parts = loads(all);
@@ -128,11 +129,16 @@ fn of_service(
     parts.extend(
         has(VISIBLE_BRIEF.heading).then(|| "visible: p50 until all replicas have a write".to_owned()),
     );
+    parts.extend(has(SIGNATURES_SHORT.heading).then(|| "sigs: signatures made or verified".to_owned()));
     let parts = if parts.is_empty() { String::new() } else { parts.join("; ") + ". " };
     let is_closed = |it: &Configuration<'_>| it.timed().is_some_and(|line| line.first.is_closed_loop());
-    let stalls = if has(P99.heading) && all.iter().any(is_closed) { "A closed loop's p99 hides stalls. " } else { "" };
+    let stalls =
+        if has(P99.heading) && all.iter().any(is_closed) { "A closed loop's p99 hides stalls. " } else { "" };
     let rows = all.iter().map(|it| it.lines().count()).sum::<usize>() + searches.len();
-    layout.caption = parts + stalls + &super::omissions(cells, rows, all.iter().map(failed).sum()) + &super::conditions(cells);
+    layout.caption = parts
+        + stalls
+        + &super::omissions(cells, rows, all.iter().map(failed).sum())
+        + &super::conditions(cells);
     layout
 }
 
@@ -173,7 +179,7 @@ fn ratios_in_words(all: &[Configuration<'_>], base: Base<'_>) -> String {
         (true, false) => "ops/s",
         (false, _) => "p50",
     };
-    format!("{of} relative to {}, paired by round", base.words())
+    format!("{of} relative to {}, geometric mean of the rounds", base.words())
 }
 
 impl Base<'_> {

@@ -25,7 +25,8 @@ pub(super) fn layout(cells: &[Cell]) -> Option<Layout> {
         it.name_without_faults += &remark;
     }
     let mut layout = lost_sites::worst(&all).or_else(|| (!all.is_empty()).then(|| sites::means(&all)))?;
-    layout.caption = format!("{}. {}{}", layout.caption, super::omissions(cells, all.len(), 0), super::conditions(cells));
+    layout.caption =
+        format!("{}. {}{}", layout.caption, super::omissions(cells, all.len(), 0), super::conditions(cells));
     if layout.rows.len() > ROWS_MAX {
         layout.caption = format!("The first {ROWS_MAX} of {} rows. {}", layout.rows.len(), layout.caption);
         layout.rows.truncate(ROWS_MAX);

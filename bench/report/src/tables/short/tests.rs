@@ -109,7 +109,10 @@ fn names_that_leave_the_numbers_no_room_share_a_column() {
 fn cells_that_differ_in_more_than_their_load_keep_their_own_rows() {
     let [saturated, latency] = measured("raft", 5e4);
     let cells = [saturated, Cell { replicas: 5, ..latency }];
-    assert_begin(&rows(&cells), &["system|cell|load|", "raft|saturated|closed:64|", "raft|latency|open:2000|"]);
+    assert_begin(
+        &rows(&cells),
+        &["system|cell|load|", "raft|saturated|closed:64|", "raft|latency|open:2000|"],
+    );
 }
 
 #[test]
@@ -121,7 +124,12 @@ fn a_setting_is_compared_with_the_default_of_the_same_size() {
         with("slow/keys=1", 1e4),
         with("slow/keys=2", 1e4),
     ];
-    let ends = ["raft|default|1|40k|1.00×", "raft|default|2|20k|1.00×", "raft|slow|1|10k|0.25×", "raft|slow|2|10k|0.50×"];
+    let ends = [
+        "raft|default|1|40k|1.00×",
+        "raft|default|2|20k|1.00×",
+        "raft|slow|1|10k|0.25×",
+        "raft|slow|2|10k|0.50×",
+    ];
     assert_begin(&rows(&cells)[1..], &ends);
 }
 

@@ -35,7 +35,8 @@ pub(crate) fn readable(value: &dyn Debug) -> String {
         _ => &value,
     };
     let mut forms = (DEPTH_MIN..=DEPTH_MAX).rev().map(|depth| value.written_parts(depth));
-    let parts = forms.find(|parts| parts.len() <= CHARACTERS_MAX).unwrap_or_else(|| value.written_parts(DEPTH_MIN));
+    let parts =
+        forms.find(|parts| parts.len() <= CHARACTERS_MAX).unwrap_or_else(|| value.written_parts(DEPTH_MIN));
     if parts.is_empty() { name } else { format!("{name}: {parts}") }
 }
 
@@ -158,7 +159,10 @@ mod tests {
                 "told: steps (accept (slot 3), refused (busy))",
             ),
             ("Deltas(Deltas { until: 1, item: PhantomData<kv::Write> })", "deltas: until 1"),
-            (&format!("Block {{ qc: Qc {{ round: 3, votes: {:?} }} }}", [7; 99]), "block: qc (round 3, votes (…))"),
+            (
+                &format!("Block {{ qc: Qc {{ round: 3, votes: {:?} }} }}", [7; 99]),
+                "block: qc (round 3, votes (…))",
+            ),
             ("by hand) with a stray bracket", "by hand) with a stray bracket"),
         ] {
             assert_eq!(readable(&format_args!("{debug}")), line);
