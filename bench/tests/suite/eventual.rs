@@ -90,10 +90,10 @@ fn the_program_without_arguments_compares_seven_systems_in_80_columns() {
     let printed = qlab_in(temp_dir().path(), "").exits(0).says("round 3: 7 clusters in turns").stdout;
     let lines: Vec<&str> = printed.lines().filter(|line| !line.ends_with("report.html")).collect();
     assert!(lines.iter().all(|line| line.chars().count() <= 80), "{printed}");
-    assert!(lines[0].contains("÷ raft") && lines[0].contains("95 %"), "{printed}");
+    assert!(lines[0].contains("÷ raft") && lines[0].contains("95% CI"), "{printed}");
     let verdict = |system: &str| {
-        let row = lines.iter().find(|line| line.split([' ', '?']).next() == Some(system));
-        row.and_then(|row| row.split_whitespace().nth(1))
+        let row = lines.iter().find(|line| line.split(' ').next() == Some(system));
+        row.and_then(|row| row.split_whitespace().skip(1).find(|word| !word.starts_with('(')))
     };
     for system in ["unreplicated", "raft", "multi-paxos", "pbft", "abd"] {
         assert_eq!(verdict(system), Some("linearizable"), "{printed}");

@@ -20,7 +20,7 @@ use crate::analysis::{
 use crate::format::{metrics::VERDICT, numbers::count, origin::Origin};
 use crate::tables::{
     answer,
-    layout::{Layout, on_one_line},
+    layout::Layout,
     table::{fits, natural_width},
     what_if,
 };
@@ -80,17 +80,25 @@ fn shows_verdicts(mut verdicts: impl Iterator<Item = Verdict>) -> bool {
     verdicts.next().is_some_and(|first| !first.holds() || verdicts.any(|other| other != first))
 }
 
-/// Removes the columns with these headings, the first ones first, until the table fits. Last, it removes verdicts that are as expected.
+/// Removes the columns with these headings, the first ones first, until no text is wrapped. Verdicts that hold go only if even wrapping
+/// leaves no room.
 fn narrowed(mut layout: Layout, headings: &[&str], cells: &[Cell], width: u16) -> Layout {
-    let verdict = cells.iter().all(|cell| cell.verdict.holds()).then_some(VERDICT.heading);
-    for heading in headings.iter().copied().chain(verdict) {
-        let column = layout.headings.iter().position(|it| on_one_line(it) == on_one_line(heading));
-        if let Some(column) = column.filter(|_| natural_width(&layout) > width.into()) {
-            layout.headings.remove(column);
-            layout.rows.iter_mut().for_each(|row| _ = row.remove(column));
+    for heading in headings {
+        if natural_width(&layout) > width.into() {
+            remove_column(&mut layout, heading);
         }
     }
+    if !fits(&layout, width) && cells.iter().all(|cell| cell.verdict.holds()) {
+        remove_column(&mut layout, VERDICT.heading);
+    }
     layout
+}
+
+fn remove_column(layout: &mut Layout, heading: &str) {
+    if let Some(column) = layout.headings.iter().position(|it| it == heading) {
+        layout.headings.remove(column);
+        layout.rows.iter_mut().for_each(|row| _ = row.remove(column));
+    }
 }
 
 /// What a table leaves out that has so many rows of the full tables, and so many failed operations. Each sentence ends with a space.

@@ -123,7 +123,7 @@ fn of_service(
     if !searches.is_empty() {
         let is_bound =
             searches.iter().any(|it| it.estimate().is_none() && it.median().failed_per_s().is_none());
-        parts.push(format!("capacity: the highest ops/s with {}", demands(&searches)));
+        parts.push(format!("capacity: estimate of the highest ops/s with {}", demands(&searches)));
         parts.extend(is_bound.then(|| "≥: the search found no limit of the system".to_owned()));
     }
     parts.extend(
@@ -165,8 +165,10 @@ fn loads(all: &[Configuration<'_>]) -> Vec<String> {
         (Some(load), None) | (None, Some(load)) => vec![format!("Load {load}")],
         (None, None) => Vec::new(),
     };
-    if all.iter().any(|it| it.timed().is_none() && it.capacity.is_some()) {
-        parts.push("a capacity has the p50 and p99 of its rate".to_owned());
+    if all.iter().all(|it| it.timed().is_none() && it.capacity.is_some()) {
+        parts.push("p50 and p99 at the highest rate that passed".to_owned());
+    } else if all.iter().any(|it| it.timed().is_none() && it.capacity.is_some()) {
+        parts.push("p50 and p99 of a search at the highest rate that passed".to_owned());
     }
     parts
 }

@@ -1,5 +1,6 @@
 use super::*;
 use crate::pages::terminal::short;
+use crate::tables::layout::on_one_line;
 use crate::testing::{assert_has, cell_of, fault_run, searched};
 use crate::{Reason, Validity};
 
