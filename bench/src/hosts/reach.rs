@@ -156,7 +156,7 @@ pub fn examine(agents: &[Arc<Agent>]) -> anyhow::Result<(Diagnoses, Option<Strin
         let direct = of_controller[place]
             .round_trip
             .map_or("no answer, which only a load from here needs".to_owned(), time);
-        diagnosis.checks.push(Check::new("UDP from this host", direct, true, ""));
+        diagnosis.checks.push(Check::new("UDP from this host machine", direct, true, ""));
         for (from, own) in agents.iter().zip(&paths.between).filter(|(from, _)| from.name != agent.name) {
             diagnosis.checks.extend(path_checks(&own[place], from, agent));
         }
