@@ -32,11 +32,13 @@ const RELAY_INTERVALS: u32 = TIMER_INTERVALS + 2;
 pub(crate) struct Intake {
     /// A request may arrive after the block that contains it.
     executed: Lately,
-    /// All requests that were executed while replicas vouched early.
+    /// All requests that were executed lately, if leaders rotate.
     retired: Lately,
     vouches: Opinions,
     /// The requests for which this replica vouches at the end of the burst.
     to_vouch: Vec<Digest>,
+    /// When a peer last vouched for any request.
+    peer_vouched_at: Option<Time>,
     wary_until: Option<Time>,
     /// The relays of each peer in this status interval.
     relays: BTreeMap<NodeId, usize>,
@@ -94,13 +96,35 @@ impl Jolteon {
         if !self.is_stable_leader() && self.is_late(now, &digest) || self.mempool.has_from_client(&digest) {
             return true;
         }
-        let needs_vouches = self.intake.needs_vouches(&request);
+        let is_urgent = self.intake.is_wary() || is_tick(&request);
         let is_added = request.len() <= body_bytes_max(self.quorum)
             && self.mempool.add(now, request, self.config.client_bytes_max);
-        if is_added && needs_vouches {
+        if !is_added {
+            return false;
+        }
+        if is_urgent
+            || self.intake.lateness.is_high && !self.is_retired(now, &digest)
+            || self.must_echo(now, &digest)
+        {
             self.intake.to_vouch.push(digest);
         }
-        is_added
+        true
+    }
+
+    /// Whether this replica joins a peer's vouch. A vouch lets a request expire, and a replica renews only so many.
+    fn must_echo(&mut self, now: Time, digest: &Digest) -> bool {
+        let interval = self.config.status_interval;
+        self.config.leader == Leader::Rotating
+            && self.intake.peer_vouched_at.is_some_and(|at| now < at + interval)
+            && self.mempool.len() <= ITEMS_KNOB.get()
+            && self.mempool.lacks_own_vouch(digest)
+            && !self.intake.vouchers(now, digest, interval).is_empty()
+            && !self.is_retired(now, digest)
+    }
+
+    /// Whether a request was executed lately. The vouches for its first copy would confirm a retry at a single replica.
+    fn is_retired(&mut self, now: Time, digest: &Digest) -> bool {
+        self.intake.retired.contains(now, digest, self.late_for())
     }
 
     fn is_late(&mut self, now: Time, digest: &Digest) -> bool {
@@ -129,18 +153,15 @@ impl Jolteon {
 
     /// Ends the wait for executed requests. A rotating leader need only remember those that have yet to arrive.
     pub(crate) fn retire(&mut self, now: Time, requests: &Requests) {
-        let (rotates, vouches_early) = (self.config.leader == Leader::Rotating, self.expects_timeouts());
+        let rotates = self.config.leader == Leader::Rotating;
         for digest in requests.iter().map(ClientRequest::digest) {
-            if vouches_early {
-                self.intake.retired.add(now, *digest);
-            }
             if !self.mempool.remove(digest) && rotates {
                 self.intake.executed.add(now, *digest);
             }
         }
-        if !rotates {
-            self.intake.executed.add_entry(now, requests, self.late_for());
-        }
+        let memory = self.late_for();
+        let all = if rotates { &mut self.intake.retired } else { &mut self.intake.executed };
+        all.add_entry(now, requests, memory);
     }
 
     /// Whether a request comes from its client, whatever the proof of a copy says.
@@ -149,8 +170,12 @@ impl Jolteon {
     }
 
     pub(crate) fn on_vouch(&mut self, now: Time, from: NodeId, requests: &[Digest]) {
+        self.intake.peer_vouched_at = Some(now);
         for digest in requests {
             self.intake.vouches.add(now, from, *digest);
+            if self.must_echo(now, digest) {
+                self.intake.to_vouch.push(*digest);
+            }
             self.mempool.count(now, digest, NodeSet::from_iter([from]), 2 * self.quorum.faulty());
         }
     }
@@ -183,13 +208,11 @@ impl Jolteon {
     }
 
     fn vouch_early(&mut self, now: Time) {
-        let memory = self.late_for();
-        let Intake { retired, vouches, to_vouch, .. } = &mut self.intake;
-        if let Some(digest) = self.mempool.first().map(ClientRequest::digest)
-            && !vouches.of(digest).contains(self.seat.me)
-            && !retired.contains(now, digest, memory)
+        if let Some(digest) = self.mempool.first().map(|request| *request.digest())
+            && !self.intake.vouches.of(&digest).contains(self.seat.me)
+            && !self.is_retired(now, &digest)
         {
-            to_vouch.push(*digest);
+            self.intake.to_vouch.push(digest);
         }
     }
 
@@ -197,7 +220,10 @@ impl Jolteon {
         if self.intake.to_vouch.is_empty() && self.expects_timeouts() {
             self.vouch_early(now);
         }
-        let requests = std::mem::take(&mut self.intake.to_vouch);
+        let mut requests = std::mem::take(&mut self.intake.to_vouch);
+        // Several peers may have vouched for one request in this burst.
+        requests.sort_unstable();
+        requests.dedup();
         for digest in &requests {
             if self.mempool.vouch(now, digest) {
                 let earlier = self.intake.vouches.within(now, digest, self.config.status_interval);

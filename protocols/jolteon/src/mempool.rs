@@ -12,7 +12,12 @@
 //! - **Ticks of the lock service** have no client. Each replica makes the same tick when its own clock allows it, and vouches at once. A
 //!   leader proposes it when it is confirmed. So a Byzantine leader cannot shorten a lease.
 //!
-//! A Byzantine replica can keep rotating leaders wary, which costs a message delay and messages between all replicas.
+//! **Rotating leaders echo a vouch.** A replica may need confirmations although its peers do not: see `outlines`. So a replica with few
+//! requests vouches for one from a client as soon as it also has a peer's vouch of the last interval. An echo says only what the replica
+//! would say an interval later. A timer may start sooner, but a leader has a whole timeout from the confirmation. A replica echoes only
+//! if it has not yet vouched for its copy, so echoes end. The retry of an executed request gets no echo, for the reason given below.
+//!
+//! A Byzantine replica can keep rotating leaders wary or echoing, which costs a message delay and messages between all replicas.
 //!
 //! **A crashed leader stalls every rotation**, and a request to an idle cluster would wait up to two intervals before its timer starts. So
 //! for one rotation after a TC, a replica vouches *early* for the request that is first in turn. That costs about one message to each peer
@@ -182,6 +187,11 @@ impl Mempool {
 
     pub(crate) fn has_from_client(&self, digest: &Digest) -> bool {
         self.requests.get(digest).is_some_and(|waiting| !waiting.is_relayed)
+    }
+
+    /// Whether the request is here from its client, and this replica has not vouched for it since.
+    pub(crate) fn lacks_own_vouch(&self, digest: &Digest) -> bool {
+        self.requests.get(digest).is_some_and(|waiting| !waiting.is_relayed && waiting.vouched.is_none())
     }
 
     /// The requests that `qualify`, one of each client in turn, beginning after client `last`. A client's oldest comes first.

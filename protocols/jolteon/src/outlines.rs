@@ -11,7 +11,7 @@
 //!
 //! From a wait of one status interval on, the replicas get requests in very different orders. One with few
 //! requests then vouches at once and proposes only confirmed ones, like a wary replica: see `mempool`. A faulty
-//! client can cause all this. A round then costs the wait, and up to two status intervals for the vouches.
+//! client can cause all this. A round then costs the wait, and two message delays for the vouch and its echoes.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -288,6 +288,52 @@ fn a_late_request_fills_its_outline_while_the_whole_proposal_is_under_way() {
 }
 
 #[test]
+fn a_single_replica_that_has_had_a_late_request_makes_no_later_one_wait_for_a_timer() {
+    for is_vouch_first in [false, true] {
+        let mut world = World::new(4, Config::default());
+        let late = world.request(0, &[]);
+        world.cluster.members[..3].iter_mut().for_each(|member| member.give(late.clone()));
+        world.cluster.settle();
+        world.cluster.pass(TIMEOUT / 4);
+        world.cluster.members[3].give(late);
+        world.cluster.pass(TIMEOUT / 4);
+        let is_high =
+            Vec::from_iter(world.cluster.members.iter().map(|it| it.core().intake.lateness.is_high));
+        assert_eq!(is_high, [false, false, false, true]);
+
+        // Each replica leads at least once, and no time passes.
+        for written in 2..10 {
+            let request = world.request(0, &[]);
+            world.cluster.members[3].give(request.clone());
+            if is_vouch_first {
+                world.cluster.settle();
+            }
+            world.cluster.members[..3].iter_mut().for_each(|member| member.give(request.clone()));
+            world.cluster.settle();
+            assert_eq!(world.applied(), [written; 4]);
+        }
+    }
+}
+
+#[test]
+fn echoes_start_no_timer_for_the_retry_of_an_executed_request() {
+    let mut world = World::new(4, Config::default());
+    let request = world.request(0, &[]);
+    world.cluster.members.iter_mut().for_each(|member| member.give(request.clone()));
+    let requests = Vec::from_iter(world.cluster.members[3].core().mempool.first().map(|it| *it.digest()));
+    world.cluster.settle();
+    assert_eq!((world.applied(), requests.len()), (vec![1; 4], 1));
+
+    for member in &mut world.cluster.members[2..] {
+        for from in [NodeId(0), NodeId(1)] {
+            member.give(Input::Message { from, message: Message::Vouch { requests: requests.clone() } });
+        }
+        member.give(request.clone());
+        assert!(!member.core().mempool.is_confirmed(&requests[0]));
+    }
+}
+
+#[test]
 fn macs_that_are_valid_only_at_the_leaders_cost_one_round() {
     let mut world = World::new(4, Config::default());
     for _ in 0..6 {
