@@ -33,7 +33,12 @@ fn on_rotation(point: &Point) -> Option<String> {
 fn on_timeouts(point: &Point) -> Option<String> {
     let (placement, given) = (point.placement.as_ref().filter(|_| point.is_service())?, point.own_switches());
     let options = placement.options(point.system).into_iter().filter(|(name, _)| !given.contains_key(name));
-    let options = String::from_iter(options.map(|(name, value)| format!(", {name}={value}")));
+    let options = String::from_iter(options.map(|(name, value)| match value.as_table() {
+        Some(table) => {
+            String::from_iter(table.iter().map(|(inner, value)| format!(", {name}.{inner}={value}")))
+        }
+        None => format!(", {name}={value}"),
+    }));
     let [round_trip, timeout] = [placement.longest_round_trip(), point.client_timeout()]
         .map(|time| nanoseconds(time.as_nanos() as f64));
     Some(format!(

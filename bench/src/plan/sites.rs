@@ -420,6 +420,10 @@ mod tests {
         let far = options("sites = \"virginia+ireland\"\nraft.window_entries = 1");
         assert_eq!(far["election_timeout_min_ms"].as_integer(), Some(4 * 74));
         assert_eq!(far["window_entries"].as_integer(), Some(1));
+        for system in ["abd", "epaxos"] {
+            let far = options(&format!("system = '{system}'\nsites = 'virginia+ireland'"));
+            assert_eq!(far["limits"]["commands_max"].as_integer(), Some(1 << 18));
+        }
     }
 
     #[test]

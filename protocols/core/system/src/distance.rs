@@ -39,6 +39,15 @@ pub fn large_window() -> Options {
     Options::from_iter([("window_entries".to_owned(), 1024.into())])
 }
 
+/// Commands that a replica without a leader may have in progress. A distant replica reads more from its clients than the default allows,
+/// and would refuse them as busy.
+#[doc(hidden)]
+#[must_use]
+pub fn many_commands() -> Options {
+    let limits = Options::from_iter([("commands_max".to_owned(), (1 << 18).into())]);
+    Options::from_iter([("limits".to_owned(), limits.into())])
+}
+
 /// Options whose values are numbers of milliseconds.
 #[must_use]
 pub fn millis(options: &[(&str, Duration)]) -> Options {
