@@ -38,6 +38,7 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         is_service: point.is_service(),
         gather_ns: 1000 * point.gather_us,
         is_searched: point.objective.is_some(),
+        saturates: trial.saturates(),
         round_trip: point.round_trip(),
         has_small_buffers: trial.has_small_buffers(),
     });

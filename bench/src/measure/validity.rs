@@ -47,6 +47,10 @@ const CLOCK_ERROR_MAX: f64 = 0.1;
 const SILENCE_NS_MAX: u64 = 100_000_000;
 /// Nor is one below this multiple of the mean time between answers: of Poisson arrivals, one gap in 10¹³ is that long.
 const SILENCE_GAPS_MAX: u64 = 30;
+/// In a saturating turn, the first response may take so many times the median response time.
+const FIRST_RESPONSE_MEDIANS: u64 = 2;
+/// A silence that lasts this long into a turn has begun with it, whatever the rounding of its ends.
+const TURN_START_NS: u64 = 2_000_000;
 /// Mean number of concurrent values of a key above which a remark explains them.
 const SIBLINGS_MAX: f64 = 2.0;
 /// Longest delay of a fault that is no reason for doubt.
@@ -66,6 +70,8 @@ pub struct Facts<'a> {
     pub is_service: bool,
     /// Whether the row is a step of a search, which must know if the load generator was delayed.
     pub(crate) is_searched: bool,
+    /// Whether its load is `saturate`.
+    pub(crate) saturates: bool,
     /// The longest round trip between its sites. A system that orders one batch in each may be silent for so long.
     pub(crate) round_trip: Duration,
     /// Whether a kernel grants smaller socket buffers than the transport asks for.
@@ -83,7 +89,7 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
     let answered = samples(total.answered, outcome.counters.operations_per_request());
     let verdict = facts.measured.judgement.verdict;
     let is_silent = silence(facts.measured, !facts.is_open_loop)
-        .is_some_and(|ns| Duration::from_nanos(ns) > facts.round_trip);
+        .is_some_and(|it| Duration::from_nanos(it.len_ns()) > facts.round_trip && !facts.begins_turn(&it));
     let turns = || facts.measured.window.counted_turns();
     let is_noisy = !facts.is_searched && turns().any(|turn| turn.noise.is_some());
     let stalls_by_itself =
@@ -149,7 +155,8 @@ fn has_vague_clocks(measured: &Measurement) -> bool {
 pub fn remarks(cell: &Cell, measured: &Measurement) -> Vec<String> {
     let silence = silence(measured, cell.is_closed_loop())
         .filter(|_| cell.reasons.contains(&Reason::Silence))
-        .map(|silence_ns| {
+        .map(|silence| {
+            let silence_ns = silence.len_ns();
             let slowest = measured
                 .window
                 .used
@@ -184,7 +191,7 @@ fn clock_error(measured: &Measurement) -> Option<u64> {
 }
 
 /// The longest time without an answer before the first fault, if it is a reason for doubt.
-fn silence(measured: &Measurement, is_closed: bool) -> Option<u64> {
+fn silence(measured: &Measurement, is_closed: bool) -> Option<Silence> {
     let (recorder, strikes) = (&measured.outcome.recorder, &measured.strikes);
     let window = recorder.window();
     let end_ns =
@@ -202,7 +209,7 @@ fn silence(measured: &Measurement, is_closed: bool) -> Option<u64> {
         recorder.longest_silence(window.start_ns, end_ns)
     };
     let gaps_ns = (gaps_ns as f64 / recorder.share_of(&silence)) as u64;
-    Some(silence.len_ns()).filter(|silence_ns| *silence_ns >= SILENCE_NS_MAX.max(gaps_ns))
+    Some(silence).filter(|it| it.len_ns() >= SILENCE_NS_MAX.max(gaps_ns))
 }
 
 /// The slices before the first fault.
@@ -241,6 +248,23 @@ impl Facts<'_> {
         self.has_small_buffers
             && self.faults.is_empty()
             && self.measured.interference.dropped_datagrams > Some(0)
+    }
+
+    /// Whether a silence is the wait for the first response of a saturating turn. Such a turn begins with a deep queue at once, and the
+    /// system may complete it as one batch.
+    fn begins_turn(&self, silence: &Silence) -> bool {
+        let median_ns = self.recorder().total().response.value_at_quantile(0.5);
+        if !self.saturates || silence.len_ns() > FIRST_RESPONSE_MEDIANS * median_ns {
+            return false;
+        }
+        let mut start_ns = self.recorder().window().start_ns;
+        for turn in self.measured.window.counted_turns() {
+            if (silence.time_ns.start..silence.time_ns.end).contains(&(start_ns + TURN_START_NS)) {
+                return true;
+            }
+            start_ns += turn.length_ns - turn.deferred_ns;
+        }
+        false
     }
 
     /// Whether a silence can be the system's. In an open loop, none is unless an operation has waited that long.
@@ -390,6 +414,7 @@ mod tests {
             is_open_loop: true,
             is_service: true,
             is_searched: false,
+            saturates: false,
             round_trip: Duration::ZERO,
             has_small_buffers: false,
             gather_ns: 0,
@@ -444,6 +469,25 @@ mod tests {
             [is_doubted(None, None), is_doubted(None, noise), is_doubted(noise, None)],
             [true, true, false]
         );
+    }
+
+    #[test]
+    fn only_the_first_response_of_a_saturating_turn_may_take_twice_the_median() {
+        // One turn of 300 ms, whose responses come at these times.
+        let is_doubted = |completed_ms: &[u64], response_ms: u64, saturates: bool| {
+            let mut waves = measured(&[(0, 0); 3], None);
+            for completed_ns in completed_ms.repeat(1_000).iter().map(|ms| ms * 1_000_000) {
+                let intended_ns = completed_ns.saturating_sub(response_ms * 1_000_000);
+                let times = Times { intended_ns, sent_ns: intended_ns, completed_ns };
+                waves.outcome.recorder.answered(Class::Write, times, false);
+            }
+            let all = vec![Turn { length_ns: 3 * SLICE_NS, ..Turn::default() }];
+            waves.window.turns = Some(window::Turns { all, ..Default::default() });
+            validity(&Facts { is_open_loop: false, saturates, ..facts(&waves) }).1.contains(&Reason::Silence)
+        };
+        assert!(!is_doubted(&[299], 160, true));
+        assert!(is_doubted(&[299], 140, true) && is_doubted(&[299], 160, false));
+        assert!(is_doubted(&[10, 298, 299], 160, true), "a stall after the first response");
     }
 
     #[test]

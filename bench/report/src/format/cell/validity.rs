@@ -56,7 +56,7 @@ pub enum Reason {
     /// There is no verdict: the history was not checked, or the checker's budget was spent.
     Unchecked,
     /// No answer arrived for 100 ms, for the longest round trip between sites, and for 30 times the mean time between answers; in an open loop, only if an operation waited for
-    /// 100 ms. With fewer than 30 answers, 100 ms are enough if there was none at all, or if 1,000 operations were due.
+    /// 100 ms. Under `saturate`, the first answer of a turn may take twice the median response time. With fewer than 30 answers, 100 ms are enough if there was none at all, or if 1,000 operations were due.
     Silence,
     /// The load ended before the window did: the run was interrupted, or there was no memory for more operations.
     Stopped,
