@@ -98,13 +98,22 @@ pub fn of_machine(machine: &Machine, probed: &Probed, plan: &Plan, has_journals:
     [buffers, filesystem, offload, processors, quota].into_iter().flatten().collect()
 }
 
-/// Remarks on a row. `round_trip` is the longest one between two of its processes.
-pub fn of_row(cell: &Cell, round_trip: Duration, tuning: Tuning) -> Vec<String> {
+/// A remark on all clusters that took turns with this row's. The kernel does not count for each of them.
+pub(super) fn of_turns(cell: &Cell) -> Option<String> {
+    let dropped = dropped_datagrams(cell).filter(|_| !Extras::of(cell).turns.is_empty())?;
+    Some(format!("round {}, while clusters took turns: {dropped}", cell.round))
+}
+
+fn dropped_datagrams(cell: &Cell) -> Option<String> {
     // Faults, and searches for a capacity, fill buffers on purpose.
     let is_calm = cell.fault_schedule.is_none() && Objective::of(cell).is_none();
-    let dropped = cell.interference.dropped_datagrams.filter(|dropped| is_calm && *dropped > 0);
-    let dropped = dropped
-        .map(|dropped| format!("the kernel dropped {dropped} datagrams because socket buffers were full"));
+    let dropped = cell.interference.dropped_datagrams.filter(|dropped| is_calm && *dropped > 0)?;
+    Some(format!("the kernel dropped {dropped} datagrams because socket buffers were full"))
+}
+
+/// Remarks on a row. `round_trip` is the longest one between two of its processes.
+pub fn of_row(cell: &Cell, round_trip: Duration, tuning: Tuning) -> Vec<String> {
+    let dropped = dropped_datagrams(cell).filter(|_| Extras::of(cell).turns.is_empty());
     let throttled = cell.interference.throttled_ns.filter(|time_ns| *time_ns > 0).map(|time_ns| {
         format!("the quota of CPU time stopped the processes for {}", nanoseconds(time_ns as f64))
     });
@@ -227,6 +236,10 @@ mod tests {
         assert!(
             of_row(&cell, Duration::ZERO, Tuning::default()).join("\n").contains("dropped 2261 datagrams")
         );
+        let mut in_turns = cell.clone();
+        Extras { turns: vec![Default::default()], ..Extras::default() }.store(&mut in_turns);
+        assert_eq!(of_row(&in_turns, Duration::ZERO, Tuning::default()), [""; 0]);
+        assert!(of_turns(&in_turns).unwrap().contains("dropped 2261") && of_turns(&cell).is_none());
         cell.fault_schedule = Some("pause-leader@1s/1s".into());
         assert_eq!(of_row(&cell, Duration::ZERO, Tuning::default()), [""; 0]);
     }

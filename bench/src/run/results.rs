@@ -260,7 +260,13 @@ impl<'a> Results<'a> {
     /// Keeps the remarks on a row, its misses, and its faults that have tested nothing.
     fn comment(&mut self, job: &Job, measured: &Measured) {
         let (step, Measured { cell, seen, .. }) = (job.step(), measured);
-        for note in seen.notes.iter().cloned().chain(remarks::of_other_programs(cell, seen)) {
+        for note in seen
+            .notes
+            .iter()
+            .cloned()
+            .chain(remarks::of_other_programs(cell, seen))
+            .chain(remarks::of_turns(cell))
+        {
             self.remark(note);
         }
         for fault in ending::idle_faults(&job.point, cell) {
