@@ -11,10 +11,14 @@ mod drift;
 mod grid;
 mod headline;
 mod ladder;
+mod matrix;
+mod mutants;
 mod partitions;
 mod ranking;
 mod repeats;
+mod runs;
 mod samples;
+mod scatter;
 mod trials;
 
 use std::{

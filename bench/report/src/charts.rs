@@ -17,6 +17,7 @@
 //! | [`spread`] | rounds that gossip needs, over the number of nodes |
 //! | `regions` | latency by the site of clients |
 //! | `overview` | the ratios and latencies of the short table |
+//! | `heat_map` | ratios in a grid of colours |
 //! | `totals` | one bar for each row of a table |
 //!
 //! `catalogue` lists the charts of a run. They are made of `lines`, `plot` and `bars`, which lay them out for a `sheet`: a page, or one
@@ -29,6 +30,7 @@ mod closed;
 pub mod cost;
 pub mod course;
 pub mod effects;
+pub(crate) mod heat_map;
 mod lines;
 pub mod load;
 pub(crate) mod memory;

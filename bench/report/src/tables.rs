@@ -8,6 +8,7 @@ pub(crate) mod comparison;
 mod congestion;
 mod costs;
 pub mod counters;
+pub(crate) mod fault_grid;
 pub mod fault_table;
 pub(crate) mod figures;
 pub(crate) mod groups;

@@ -86,9 +86,13 @@ const QUORUM_STORES: [&str; 3] = ["abd", "caspaxos", "dynamo"];
 
 /// The rows of the published run of a plan.
 fn rows_of(plan: &str) -> Vec<Cell> {
+    run_of(plan).cells
+}
+
+fn run_of(plan: &str) -> Run {
     let dirs = run_dirs(&in_repository("results")).unwrap();
     let is_of_plan = |dir: &&PathBuf| dir.ancestors().nth(2).is_some_and(|it| it.ends_with(plan));
-    Run::read(dirs.iter().find(is_of_plan).expect(plan)).unwrap().cells
+    Run::read(dirs.iter().find(is_of_plan).expect(plan)).unwrap()
 }
 
 #[test]
@@ -125,15 +129,8 @@ fn the_front_page() {
     let bounds = page.entries(&[], CAPACITY).into_iter().filter(|it| it.contains('≥'));
     assert!(bounds.eq(page.entries(&["unreplicated"], CAPACITY)), "only the baseline may have a lower bound");
     assert!(page.0.lines().filter(|line| line.starts_with('|')).all(|line| !line.contains("<br>")));
-    within(
-        ..=45.0,
-        [Page::read("README")
-            .0
-            .lines()
-            .find(|it| it.starts_with("| [headline]"))
-            .and_then(|it| number(it.split('|').nth(3)?))
-            .unwrap()],
-    );
+    let headline = run_of("headline").manifest;
+    within(..=45.0, [headline.finished.duration_since(headline.started).as_secs_f64() / 60.0]);
     within(300e3.., [Page::read("simulations").figures(&[], "simulations").iter().sum()]);
     within(190.0..220.0, [Page::read("mutants").entries(&[], "mutant").len() as f64]);
 }

@@ -11,12 +11,16 @@
 //! | `headline PLAN` | that table without ranges, p99.9 and columns of lower bounds, and with its conditions |
 //! | `headline RATES FAULTS CAPACITY PREDICTION` | four plans in one table, by guarantee |
 //! | `grid PLAN PARAMETER FIGURE`, `sweep PLAN` | a figure for each value of a parameter; a chart of the first parameter |
+//! | `matrix PLAN FIGURE` | a figure for each cell and system; the cells have the order of `in` |
+//! | `ratio-matrix PLAN SYSTEM`, `heat-map PLAN SYSTEM` | the same for throughput relative to SYSTEM, as a table and as a chart |
 //! | `groups PLAN` | the gain and the price of each number of groups |
 //! | `drift PLAN`, `course PLAN` | the first tenth of the window beside the last; charts of throughput, latency and memory over time |
 //! | `sites PLAN`, `site-means PLAN` | latencies of clients that are at several sites at once; their means |
+//! | `site-grid PLAN` | their medians, with a column for each site |
 //! | `losses PLAN` | the outage and the worst site while a site is lost |
 //! | `conflicts PLAN` | latency and the share of the fast path, over the choice of keys |
 //! | `chart PLAN` | latency over load, if the run has four rounds |
+//! | `overview PLAN` | two charts: the ratios of throughput, and p50 and p99 |
 //! | `capacity PLAN` | the capacities that the run found, with that chart |
 //! | `confirmation PLAN` | each capacity before and after its confirmation in a longer window |
 //! | `overload PLAN` | what the systems did under more than their capacity |
@@ -29,10 +33,13 @@
 //! | `settings PLAN CELL` | the systems in all other cells relative to themselves in CELL, paired by round; with a chart if CELL is `default` |
 //! | `regions PLAN` | latencies by site of the clients, as a chart and as a table |
 //! | `faults [PLAN]` | the effects of faults as a chart and as a table, in one plan or in all |
+//! | `fault-grid PLAN FIGURE`, `recovery PLAN` | one effect for each system and kind of fault; the chart alone |
 //! | `partitions PLAN` | the partial partitions of the Omni-Paxos paper, beside its results |
 //! | `study NAME` | the newest study of that name |
-//! | `runs` | all runs, each with its host machine, its commit and what the witness saw |
-//! | `campaigns`, `campaign SYSTEM` | the newest campaign of each system; the faults and events in one |
+//! | `prediction-errors` | the errors in the study `prediction-cases`, as a scatter plot |
+//! | `runs` | all runs by host and commit, with their duration and what the noise check saw |
+//! | `campaigns [cores\|stack]`, `campaign SYSTEM` | the newest campaign of each system, in both simulators or in one; the faults and events in one |
+//! | `mutants` | the seeded bugs of each system |
 //! | `trials` | the trials of `qlab ab` |
 
 use std::collections::BTreeSet;
@@ -42,11 +49,13 @@ use super::drawings::{self, Drawings, has_faults};
 use super::{
     CHARTS, Found, confirmation, conflicts, drift, grid,
     headline::Headline,
-    ladder, newest, newest_runs, partitions, ranking,
+    ladder,
+    matrix::Matrix,
+    mutants, newest, newest_runs, partitions, ranking,
     repeats::{REPEATS, Repeats},
-    samples, trials,
+    runs, samples, scatter, trials,
 };
-use crate::analysis::{bases, disturbance::Disturbance, ratios::FLOOR, sites::Sited};
+use crate::analysis::{bases, ratios::FLOOR, sites::Sited};
 use crate::format::{
     campaign::newest as newest_campaigns,
     latencies::Latencies,
@@ -55,23 +64,25 @@ use crate::format::{
     run_dir::{CELLS_FILE, PLAN_FILE},
 };
 use crate::tables::{
-    builder::{Extent, Table},
-    campaign, capacity, fault_table, figures, groups,
-    layout::{Layout, number, word},
+    builder::Extent,
+    campaign, capacity, fault_grid, fault_table, figures, groups,
+    layout::Layout,
     lost_sites, markdown,
     ratio_table::{self, RatioTable},
     regions, sites,
     summary::{self, Overview},
 };
 use crate::{
-    Cell, Machine, Run, Status, Study,
+    Cell, Run, Study,
     charts::{self, sheet::Sheet, totals},
 };
 
-const UNKNOWN: &str = "unknown block; choose summary, losses, conflicts, headline, chart, capacity, confirmation, overload, table, rows, throughput, errors, \
-                       freshness, ratios, regions, sites, site-means, sweep, groups, drift, course, faults or partitions with a PLAN; \
-                       ranking, repeats or changes with a PLAN and a SYSTEM; grid with a PLAN, a PARAMETER and a FIGURE; answer, ladder, cost or settings with a PLAN and a CELL; \
-                       campaign with a SYSTEM; study with a NAME; or runs, campaigns or trials";
+const UNKNOWN: &str = "unknown block; choose summary, overview, losses, conflicts, headline, chart, capacity, confirmation, overload, table, rows, \
+                       throughput, errors, freshness, ratios, regions, sites, site-means, site-grid, sweep, groups, drift, course, faults, recovery or \
+                       partitions with a PLAN; ranking, ratio-matrix, heat-map, repeats or changes with a PLAN and a SYSTEM; matrix or fault-grid with a \
+                       PLAN and a FIGURE; grid with a PLAN, a PARAMETER and a FIGURE; answer, ladder, cost or settings with a PLAN and a CELL; \
+                       campaign with a SYSTEM; study with a NAME; or runs, campaigns, mutants, prediction-errors or trials";
+const NO_SITES: &str = "the run has no clients at several sites";
 
 /// A file with blocks.
 pub(super) struct Document<'a> {
@@ -91,8 +102,17 @@ impl Document<'_> {
         let campaigns = newest_campaigns(&found.campaigns);
         let repeats = |plan, base| Repeats::of(newest(plan, &found.runs)?, &found.repeats, base);
         match name.split_whitespace().collect::<Vec<_>>()[..] {
-            ["runs"] => Ok(markdown::table(&self.list())),
+            ["runs"] => Ok(markdown::table(&runs::layout(&found.runs, |run| self.link_to(run, PLAN_FILE)))),
             ["campaigns"] => Ok(markdown::table(&campaign::overview(&campaigns))),
+            ["campaigns", simulator @ ("cores" | "stack")] => {
+                let chosen = campaigns.into_iter().filter(|it| it.is_of_stack() == (simulator == "stack"));
+                Ok(markdown::table(&campaign::overview(&Vec::from_iter(chosen))))
+            }
+            ["mutants"] => Ok(markdown::table(&mutants::layout(&found.dir)?)),
+            ["prediction-errors"] => {
+                let study = Study::newest(&found.dir, scatter::CASES).map_err(|error| error.to_string())?;
+                self.add_of(scatter::CASES, "scatter", scatter::chart(&study)?.draw(Sheet::FRONT))
+            }
             ["campaign", system] => campaigns
                 .iter()
                 .find(|campaign| campaign.system == system)
@@ -154,6 +174,12 @@ impl Document<'_> {
         let chart = match *words {
             ["answer", cell] => return summary::answer(cells, cell).map(|text| origin.labelled(text)),
             ["chart"] => return Ok(self.add_whole(run, "load")?.trim_end().to_owned() + "\n"),
+            ["overview"] => return Ok(self.add_whole(run, "ratios")? + &self.add_whole(run, "latencies")?),
+            ["heat-map", base] => {
+                let map = Matrix::of(cells).heat_map(base)?;
+                return self.add(run, "heat-map", Some(map.draw(Sheet::FRONT.of(origin))));
+            }
+            ["recovery"] => return self.add(run, "recovery", over_time()?),
             ["cost", cell] => return self.add(run, "cost", charts::cost::draw_on(sheet, cell, cells)),
             ["throughput"] => return self.add(run, "throughput", totals::throughput(sheet, cells)),
             ["errors"] => return self.add(run, "errors", totals::clock_errors(sheet, cells)),
@@ -183,7 +209,6 @@ impl Document<'_> {
 
     /// The table of such a block.
     fn table(&self, words: &[&str], run: &Run, cells: &[Cell]) -> Result<(Layout, Figures), String> {
-        const NO_SITES: &str = "the run has no clients at several sites";
         let medians = |table| (table, Figures::Medians);
         let captioned = |table| (table, Figures::Captioned);
         Ok(match *words {
@@ -193,6 +218,13 @@ impl Document<'_> {
                 captioned(drift::layout(cells, &samples::slices(run, cells)?, &memory))
             }
             ["grid", parameter, figure] => grid::layout(cells, parameter, figure)?,
+            ["matrix", figure] => Matrix::of(cells).values(figure)?,
+            ["ratio-matrix", base] => captioned(Matrix::of(cells).ratios(base)?),
+            ["fault-grid", figure] => {
+                let quantity = grid::quantity(figure)?;
+                (fault_grid::layout(cells, &quantity)?, grid::figures(&quantity))
+            }
+            ["site-grid"] => medians(sites::side_by_side(&Sited::all(cells)).ok_or(NO_SITES)?),
             ["groups"] => (
                 groups::layout(cells, Extent::Book).ok_or("the run has no groups")?,
                 Figures::MediansWithRatios,
@@ -236,9 +268,14 @@ impl Document<'_> {
 
     /// Keeps a chart of a run, and returns it as a paragraph; empty if there is no such chart, or if this file already shows it.
     fn add(&mut self, run: &Run, kind: &str, drawn: Option<String>) -> Result<String, String> {
+        self.add_of(&run.manifest.plan, kind, drawn)
+    }
+
+    /// The same for the plan or the study with this name.
+    fn add_of(&mut self, source: &str, kind: &str, drawn: Option<String>) -> Result<String, String> {
         let shown = drawings::KINDS.iter().find(|it| it.0 == kind);
         let Some(((_, shown), svg)) = shown.zip(drawn) else { return Ok(String::new()) };
-        let name = drawings::name(&run.manifest.plan, kind);
+        let name = drawings::name(source, kind);
         if *self.drawings.0.entry(name.clone()).or_insert_with(|| svg.clone()) != svg {
             return Err(format!(
                 "another block has drawn {name} differently: a plan has one chart of each kind"
@@ -259,28 +296,6 @@ impl Document<'_> {
         let dir = run.dir.strip_prefix(&self.found.dir).unwrap_or(&run.dir);
         format!("{}{}/{file}", self.results, dir.display())
     }
-
-    fn list(&self) -> Layout {
-        let runs = &self.found.runs;
-        Table::of(runs)
-            .titled("plan", |it| word(format!("[`{}`]({})", it.manifest.plan, self.link_to(it, PLAN_FILE))))
-            .titled("host and code", |it| word(it.manifest.conditions(Machine::processors)))
-            .titled("minutes", |Run { manifest, .. }| {
-                let seconds = manifest.finished.duration_since(manifest.started).as_secs_f64();
-                number(format!("{:.0}", (seconds / 60.0).ceil()))
-            })
-            .titled("disturbed", |it| match Disturbance::of(&it.cells) {
-                Disturbance { periods: 0, .. } => number(ABSENT),
-                Disturbance { periods, disturbed, .. } => number(format!("{disturbed} of {periods}")),
-            })
-            .titled("status", |it| match (&it.manifest.withdrawn, it.manifest.status) {
-                (Some(reason), _) => word(format!("withdrawn: {reason}")),
-                (None, Status::Complete) => word("complete"),
-                (None, Status::Interrupted) => word("interrupted"),
-            })
-            .only_if(runs.iter().any(|run| !run.manifest.is_usable()))
-            .layout(String::new())
-    }
 }
 
 /// The table without the columns in which no row has a value, such as a quantile with too few samples.
@@ -294,7 +309,7 @@ fn without_empty_columns(mut table: Layout) -> Layout {
     table
 }
 
-/// The rows of the cells with these names, which commas separate. A name may leave out its last parts.
+/// The rows of the cells with these names, in the order of the names, which commas separate. A name may leave out its last parts.
 fn select(cells: &[Cell], names: &str) -> Result<Vec<Cell>, String> {
     let is_named = |cell: &Cell, name: &str| {
         cell.cell.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
@@ -302,7 +317,10 @@ fn select(cells: &[Cell], names: &str) -> Result<Vec<Cell>, String> {
     if let Some(name) = names.split(',').find(|name| !cells.iter().any(|cell| is_named(cell, name))) {
         return Err(format!("the run has no cell {name:?}"));
     }
-    Ok(cells.iter().filter(|cell| names.split(',').any(|name| is_named(cell, name))).cloned().collect())
+    let place = |cell: &Cell| names.split(',').position(|name| is_named(cell, name));
+    let mut chosen = Vec::from_iter(cells.iter().filter(|cell| place(cell).is_some()).cloned());
+    chosen.sort_by_key(place);
+    Ok(chosen)
 }
 
 fn of_systems(cells: &[Cell], base: &str) -> Result<(Layout, Figures), String> {

@@ -100,7 +100,14 @@ pub(super) fn rounds(cells: &[Cell]) -> String {
     };
     let rounds = if last.round == 1 { "one round".to_owned() } else { format!("{} rounds", last.round) };
     let turns = if last.is_in_turns() { " in turns" } else { "" };
-    if last.is_service() { format!("{rounds} of {} s{turns}", last.measure_ms as f64 / 1e3) } else { rounds }
+    let differs = |cell: &Cell| Objective::of(cell).is_none() && cell.measure_ms != last.measure_ms;
+    if !last.is_service() {
+        rounds
+    } else if cells.iter().any(differs) {
+        rounds + turns
+    } else {
+        format!("{rounds} of {} s{turns}", last.measure_ms as f64 / 1e3)
+    }
 }
 
 /// The second sentence: what all these rows share, and their verdicts. `link` leads to the rows of their run.

@@ -8,7 +8,7 @@ use std::{
 
 use super::{BookError, CHARTS, Mode, Stale};
 use crate::analysis::objective::Objective;
-use crate::format::{files, latencies::Latencies, origin::Origin, run_dir::file_name};
+use crate::format::{files, latencies::Latencies, origin::Origin, run_dir::file_name, study::STUDIES};
 use crate::tables::{ratio_table, summary};
 use crate::{
     Run, RunError,
@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The kinds of charts, with which the names of their files end, and what each shows.
-pub(super) const KINDS: [(&str, &str); 11] = [
+pub(super) const KINDS: [(&str, &str); 15] = [
     ("course", "throughput and latency over time"),
     ("memory", "memory over time"),
     ("sweep", "effect of a parameter"),
@@ -28,6 +28,10 @@ pub(super) const KINDS: [(&str, &str); 11] = [
     ("cost", "CPU time by role"),
     ("throughput", "throughput of each system"),
     ("errors", "errors of clocks within their bounds"),
+    ("ratios", "saturated throughput of each system"),
+    ("latencies", "p50 and p99 of each system"),
+    ("heat-map", "throughput of each system under each workload"),
+    ("scatter", "errors of the predictions"),
 ];
 /// Fewest rounds behind each point of a published curve of latency.
 const CURVE_ROUNDS_MIN: u32 = 4;
@@ -51,6 +55,8 @@ pub(super) fn of_run(kind: &str, run: &Run) -> Result<Option<String>, RunError> 
         "spread" => charts::spread::chart(&run.cells).draw(sheet),
         "load" if has_curves(run) => charts::load::published(&run.cells, &Latencies::read(run)?),
         "regions" => charts::regions::draw(sheet, &run.cells),
+        "ratios" => charts::overview::ratios(Sheet::FRONT.of(&origin), &run.cells),
+        "latencies" => charts::overview::latencies(Sheet::FRONT.of(&origin), &run.cells),
         "effects" => ratio_table::of_default(&run.cells).and_then(|it| charts::effects::draw_on(sheet, &it)),
         _ => None,
     })
@@ -80,9 +86,10 @@ impl Drawings {
     }
 }
 
-/// Every path at which a chart may have been written, for each plan that has a folder of runs.
+/// Every path at which a chart may have been written, for each plan and study that has a folder.
 fn chart_paths(results: &Path) -> impl Iterator<Item = PathBuf> {
-    let plans = fs::read_dir(results.join("runs")).into_iter().flatten().flatten();
+    let plans =
+        ["runs", STUDIES].into_iter().flat_map(|it| fs::read_dir(results.join(it))).flatten().flatten();
     let of_plans = plans.flat_map(|plan| KINDS.map(|(kind, _)| name(&file_name(&plan.path()), kind)));
     of_plans.map(|name| results.join(CHARTS).join(name))
 }

@@ -13,9 +13,7 @@ use crate::tables::{
 
 /// An option without its system, such as `batching`, means that of every system.
 pub(super) fn layout(cells: &[Cell], parameter: &str, figure: &str) -> Result<(Layout, Figures), String> {
-    let quantity = ["", "/op", " p99"].iter().find_map(|end| Quantity::named(&format!("{figure}{end}")));
-    let quantity = quantity
-        .ok_or_else(|| format!("unknown metric {figure:?}; choose one that --slo takes, such as p99"))?;
+    let quantity = quantity(figure)?;
     let fixed = Line::fixed(cells);
     let has_cells = cells.iter().any(|cell| cell.place().cell != cells[0].place().cell);
     let mut lines: BTreeMap<String, BTreeMap<String, &Line<'_>>> = BTreeMap::new();
@@ -46,10 +44,21 @@ pub(super) fn layout(cells: &[Cell], parameter: &str, figure: &str) -> Result<(L
             own.get(value).map_or(number(ABSENT), |it| it.marked(ranged(&quantity, &it.rounds)))
         });
     }
+    let table = table.failures(|(_, own)| own.values().map(|it| it.failed()).sum()).layout(String::new());
+    Ok((table, figures(&quantity)))
+}
+
+/// The metric that a block names.
+pub(super) fn quantity(name: &str) -> Result<Quantity, String> {
+    let quantity = ["", "/op", " p99"].iter().find_map(|end| Quantity::named(&format!("{name}{end}")));
+    quantity.ok_or_else(|| format!("unknown metric {name:?}; choose one that --slo takes, such as p99"))
+}
+
+/// What the caption says about a table of this metric.
+pub(super) fn figures(quantity: &Quantity) -> Figures {
     let heading = Some(on_one_line(quantity.metric().heading)).filter(|it| !it.is_empty());
     let name = heading.unwrap_or_else(|| format!("value of `{}`", quantity.typed()));
-    let table = table.failures(|(_, own)| own.values().map(|it| it.failed()).sum()).layout(String::new());
-    Ok((table, Figures::Named { name, statistic: quantity.statistic() }))
+    Figures::Named { name, statistic: quantity.statistic() }
 }
 
 #[cfg(test)]

@@ -132,7 +132,7 @@ pub(super) fn chart(plots: &[(Vec<Line<'_>>, Axis)], x: &Axis, limit: Option<f64
             let others = others.iter().map(|(line, _)| line.points.iter().map(Point::place).collect());
             let mut series = vec![Series::guide(OTHERS, others.collect())];
             series.extend(limit.filter(|_| number == 0).map(|limit| {
-                Series::line("objective", Look::thin(Colour::BLACK), vec![(0.0, limit), (f64::MAX, limit)])
+                Series::line("SLO", Look::thin(Colour::BLACK), vec![(0.0, limit), (f64::MAX, limit)])
             }));
             series.extend(own.iter().flat_map(|(line, (_, name))| line.series(name, look(line, name))));
             (y.clone(), series)
@@ -146,7 +146,7 @@ pub(super) fn chart(plots: &[(Vec<Line<'_>>, Axis)], x: &Axis, limit: Option<f64
 /// One figure for lines of different systems, each with its name at its end.
 pub(super) fn labelled(lines: &[Line<'_>], x: Axis, y: Axis, limit: Option<f64>) -> Chart {
     let limit =
-        limit.map(|it| Series::line("objective", Look::thin(Colour::BLACK), vec![(0.0, it), (f64::MAX, it)]));
+        limit.map(|it| Series::line("SLO", Look::thin(Colour::BLACK), vec![(0.0, it), (f64::MAX, it)]));
     let colours = colours(lines.iter().map(|line| line.system));
     let own = lines
         .iter()

@@ -7,7 +7,7 @@ use super::{
     ChartError,
     axis::Axis,
     lines::{self, Line, Point, names},
-    plot::Chart,
+    plot::{Chart, Span},
     sheet::Sheet,
 };
 use crate::analysis::{
@@ -17,6 +17,7 @@ use crate::analysis::{
     ratios::Metric,
 };
 use crate::format::{
+    extras::Extras,
     latencies::{Latencies, Times},
     metrics::OFFERED,
     numbers::{ABSENT, count, nanoseconds},
@@ -24,7 +25,7 @@ use crate::format::{
 };
 use crate::tables::layout::{Entry, Layout, number};
 use crate::tables::{builder::Table, capacity::failures};
-use crate::{Cell, LatencyRecord};
+use crate::{Cell, LatencyRecord, spread::Spread};
 
 /// Tables and axes end at this latency: the system did not keep up, so they depend on the duration of the measurement.
 const LATENCY_NS_MAX: f64 = 1e9;
@@ -32,6 +33,8 @@ const LATENCY_NS_MAX: f64 = 1e9;
 const LABELLED_MAX: usize = 6;
 /// The factor by which its axis exceeds the highest rate, to hold these names.
 const LABEL_ROOM: f64 = 1.6;
+/// The share of its cores' time above which a host counts as full. Saturated systems use about 75 to 95 %.
+const FULL_SHARE: f64 = 0.7;
 
 /// The 99th percentiles of the systems whose rates vary, with a row for each rate. `None` if there are none.
 pub fn layout(cells: &[Cell]) -> Option<Layout> {
@@ -126,13 +129,28 @@ pub(crate) fn published(cells: &[Cell], latencies: &Latencies) -> Option<String>
     let limit_ns = objective.map(|it| it.limit_ns() as f64);
     let rates = lines::xs(&lines).flat_map(|rate| [rate, LABEL_ROOM * rate]);
     let times = lines::ys(&lines).map(|ns| ns.min(LATENCY_NS_MAX)).chain(limit_ns);
-    lines::labelled(
+    let mut chart = lines::labelled(
         &lines,
         Axis::logarithmic("operations offered per second", count, rates),
         Axis::logarithmic("p99 response time", nanoseconds, times),
         limit_ns,
-    )
-    .draw(Sheet::FRONT.of(&Origin::of(cells)))
+    );
+    if let Some(from) = full_from_per_s(&lines) {
+        let name = format!("cores over {:.0} % busy", 100.0 * FULL_SHARE);
+        chart.figures[0].shaded.push(Span { name, from, to: f64::MAX });
+    }
+    chart.draw(Sheet::FRONT.of(&Origin::of(cells)))
+}
+
+/// The lowest rate from which on every point had full cores. There, a latency shows the wait for a core more than the protocol.
+fn full_from_per_s(lines: &[Line<'_>]) -> Option<f64> {
+    let is_full = |point: &&Point<'_>| {
+        let shares = point.cells.iter().filter_map(|cell| Extras::of(cell).busiest.machine);
+        Spread::of(shares).is_some_and(|it| it.median > FULL_SHARE)
+    };
+    let points = || lines.iter().flat_map(|line| &line.points);
+    let idle_per_s = points().filter(|it| !is_full(it)).map(|it| it.x).fold(0.0, f64::max);
+    points().map(|it| it.x).filter(|per_s| *per_s > idle_per_s).reduce(f64::min)
 }
 
 pub(crate) fn chart(cells: &[Cell], latencies: &Latencies, quantile: Metric) -> Chart {
@@ -225,6 +243,21 @@ mod tests {
         let places = systems.map(place);
         assert!(places.windows(2).all(|it| it[0].0 == it[1].0 && it[0].1 + 17 == it[1].1), "{places:?}");
         assert!(places[0].0 > 500 && svg.matches("raft").count() == 1, "{svg}");
+    }
+
+    #[test]
+    fn the_cores_are_full_from_the_rate_above_the_last_point_that_left_them_idle() {
+        let from = |shares: [f64; 4]| {
+            let mut cells = [at("raft", 1e3), at("raft", 4e3), at("pbft", 1e3), at("pbft", 2e3)];
+            for (cell, share) in cells.iter_mut().zip(shares) {
+                let mut extras = Extras::default();
+                extras.busiest.machine = Some(share);
+                extras.store(cell);
+            }
+            full_from_per_s(&lines(&cells, Metric::P99))
+        };
+        assert_eq!(from([0.4, 0.9, 0.9, 0.9]), Some(2e3));
+        assert_eq!(from([0.9, 0.4, 0.9, 0.9]), None);
     }
 
     #[test]

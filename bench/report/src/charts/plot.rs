@@ -39,12 +39,12 @@ pub(crate) struct Figure {
     pub(crate) plots: Vec<(Axis, Vec<Series>)>,
 }
 
-/// A fault, from its earliest start to its latest end over all repeats.
+/// A shaded part of the horizontal axis, such as a fault from its earliest start to its latest end over all repeats.
 #[derive(Debug)]
 pub(crate) struct Span {
-    pub(super) kind: String,
-    pub(super) from_s: f64,
-    pub(super) to_s: f64,
+    pub(super) name: String,
+    pub(super) from: f64,
+    pub(super) to: f64,
 }
 
 /// What is drawn in one look.
@@ -215,10 +215,10 @@ impl Figure {
         let mut ends = vec![0; self.shaded.len()];
         let place = |span: &Span| {
             let [from, to] =
-                [span.from_s, span.to_s].map(|it| left + self.x.place(it, width - RIGHT_MARGIN - left));
-            let x = from.min(width - sheet.width_of(&span.kind)).max(0);
+                [span.from, span.to].map(|it| left + self.x.place(it, width - RIGHT_MARGIN - left));
+            let x = from.min(width - sheet.width_of(&span.name)).max(0);
             let row = ends.iter().position(|end| *end <= x).expect("there is a line for each name");
-            ends[row] = to.max(x + sheet.width_of(&span.kind) + MARGIN);
+            ends[row] = to.max(x + sheet.width_of(&span.name) + MARGIN);
             (x, row as i32 * sheet.line())
         };
         self.shaded.iter().map(place).collect()
@@ -239,12 +239,12 @@ impl Figure {
             let (height, right) = (grid.plot_heights[number.min(1)], left + width);
             let bottom = top + height;
             for (span, name) in self.shaded.iter().zip(&names) {
-                let [from, to] = [span.from_s, span.to_s].map(|time| left + self.x.place(time, width));
+                let [from, to] = [span.from, span.to].map(|time| left + self.x.place(time, width));
                 // In the first plot, a band reaches up to its name.
                 let top = if number == 0 { names_top + name.1 } else { top };
                 canvas.rectangle([(from, top), (to.max(from + 2), bottom)], SHADE, 0.15);
                 if number == 0 {
-                    canvas.text(&span.kind, (x + name.0 + 2, top + 3));
+                    canvas.text(&span.name, (x + name.0 + 2, top + 3));
                 }
             }
             for (place, text) in axis.labels(height, |_| line + 2) {

@@ -128,8 +128,8 @@ pub(super) fn spans<'a>(rows: impl Iterator<Item = &'a Cell>) -> Vec<Span> {
         // A site may be lost for good.
         let (from_s, to_s) =
             (at_ns as f64 / 1e9, fault.until_ns.map_or(row.measure_ms as f64 / 1e3, |ns| ns as f64 / 1e9));
-        let span = spans.entry(number).or_insert(Span { kind: fault.kind.clone(), from_s, to_s });
-        (span.from_s, span.to_s) = (span.from_s.min(from_s), span.to_s.max(to_s));
+        let span = spans.entry(number).or_insert(Span { name: fault.kind.clone(), from: from_s, to: to_s });
+        (span.from, span.to) = (span.from.min(from_s), span.to.max(to_s));
     }
     spans.into_values().collect()
 }
@@ -241,7 +241,7 @@ mod tests {
     fn a_fault_without_an_end_is_shaded_until_that_of_the_window() {
         let mut cell = Cell { measure_ms: 3_000, ..fault_run().0.remove(0) };
         cell.faults[0].until_ns = None;
-        assert_eq!(spans([&cell].into_iter())[0].to_s, 3.0);
+        assert_eq!(spans([&cell].into_iter())[0].to, 3.0);
     }
 
     #[test]
@@ -265,7 +265,7 @@ mod tests {
         let mut cells = systems.map(|it| Cell { system: it.into(), ..cells[0].clone() });
         let slices = systems.map(|it| Slice { system: it.into(), ..slices[0].clone() });
         cells[3].faults[0].until_ns = Some(1_000_000_000);
-        let ends = chart(&figures(&cells, &slices)).figures.into_iter().map(|it| it.shaded[0].to_s);
+        let ends = chart(&figures(&cells, &slices)).figures.into_iter().map(|it| it.shaded[0].to);
         assert_eq!(Vec::from_iter(ends), [0.75, 0.75, 0.75, 1.0]);
     }
 
@@ -294,6 +294,6 @@ mod tests {
             (0.0, Some(300.0), None)
         );
         let span = &spans(figures[0].rows.iter().copied())[0];
-        assert_eq!((&span.kind[..], span.from_s, span.to_s), ("kill-leader", 0.402, 0.75));
+        assert_eq!((&span.name[..], span.from, span.to), ("kill-leader", 0.402, 0.75));
     }
 }

@@ -17,6 +17,9 @@ use crate::{Code, Machine, RunError};
 pub const CAMPAIGNS: &str = "campaigns";
 /// Version of the file format.
 pub const FORMAT: u32 = 1;
+/// Ends the `system` of a campaign that simulates the whole stack.
+#[doc(hidden)]
+pub const STACK_SUFFIX: &str = "-stack";
 
 /// The results of many simulated worlds of one system.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -73,6 +76,10 @@ impl Campaign {
     /// Simulated time, in hours.
     pub fn simulated_hours(&self) -> f64 {
         self.simulated_ms as f64 / 3_600_000.0
+    }
+
+    pub(crate) fn is_of_stack(&self) -> bool {
+        self.system.ends_with(STACK_SUFFIX)
     }
 
     /// Writes the campaign to a new file under `results`, and returns its path. Campaigns that began in the same second get

@@ -132,7 +132,7 @@ impl<'a> Fault<'a> {
     }
 
     /// The number of repeats without a value stands beside the median.
-    fn entry(&self, quantity: &Quantity) -> Entry {
+    pub(super) fn entry(&self, quantity: &Quantity) -> Entry {
         let none = match quantity.metric() {
             STRUCK_AT => "missed",
             RECOVERED if self.can_recover() => "not",

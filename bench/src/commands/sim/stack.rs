@@ -126,7 +126,7 @@ fn simulate_campaign(
     let sum = |of: fn(&Simulation) -> u64| simulations.iter().map(of).sum();
     let campaign = Campaign {
         format: campaign::FORMAT,
-        system: format!("{system}-stack"),
+        system: format!("{system}{}", campaign::STACK_SUFFIX),
         began,
         seed_from: args.seeds.start,
         seed_to: args.seeds.end,

@@ -1,29 +1,19 @@
 //! Every seeded bug of the built-in systems is found.
 //!
-//! `MUTANTS_TABLE=path` searches thoroughly and writes the table there; `MUTANTS=text,text` runs only mutants whose names contain one of
+//! `MUTANTS_TABLE=path` searches thoroughly and writes the list there, as CSV; `MUTANTS=text,text` runs only mutants whose names contain one of
 //! the texts.
 //!
 //! Some bugs show in one world of thousands, so the search begins with the seeds that found them last. If a change of the code gives
 //! these seeds other worlds, the search goes on and only takes longer. `QLAB_GOLDEN=write` stores the new seeds.
 
 use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::Command;
 
 use qlab_engine::Subject;
 use qlab_engine::mutants::{Matrix, Mutant, locks};
 use qlab_node::{systems, with_system};
 
-const HEADINGS: &str = "\
-# Which invariant finds which seeded bug?
-
-Simulations find every seeded bug of this table, most of them within ten seeds.
-
-Each row is a [seeded bug](simulations.md#are-the-invariants-able-to-detect-errors), with the [invariant](../protocols/INVARIANTS.md) or
-the assertion (`panic`) that found it. `swarm` means a random subset of the faults in each simulation. The last two columns are the median and
-the largest number of simulations until the bug was found, over five ranges of seeds.
-
-| mutant | killed by | faults | median seeds | most |
-|---|---|---|--:|--:|
-";
 const SEEDS_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/mutant-seeds.txt");
 
 /// The seeds that found each bug, by its name.
@@ -42,6 +32,21 @@ fn write_seeds(seeds: &Seeds) {
         format!("{name} = {}\n", seeds.iter().map(u64::to_string).collect::<Vec<_>>().join(" "))
     };
     std::fs::write(SEEDS_FILE, seeds.iter().map(line).collect::<String>()).unwrap();
+}
+
+/// `qlab book` makes its table from this list.
+fn write_list(path: &Path, matrix: &Matrix) {
+    let commit = Command::new("git").args(["rev-parse", "--short=8", "HEAD"]).output().unwrap().stdout;
+    let commit = String::from_utf8(commit).unwrap();
+    let mut list = "code,bug,found_by,faults,median_seeds,most_seeds,commit\n".to_owned();
+    for row in matrix.rows.lines() {
+        let entries = Vec::from_iter(row.trim_matches(['|', ' ']).split(" | "));
+        let [name, laws, faults, median, most] = entries[..] else { panic!("{row}") };
+        let (code, bug) = name.split_once(": ").expect(name);
+        let (bug, laws) = (bug.replace('"', "\"\""), laws.replace(',', ""));
+        list += &format!("{code},\"{bug}\",{laws},\"{faults}\",{median},{most},{}\n", commit.trim());
+    }
+    std::fs::write(path, list).expect("the file of MUTANTS_TABLE can be written");
 }
 
 fn search<P: Subject>(matrix: &mut Matrix, seeds: &mut Seeds, mutants: &[Mutant<P>]) {
@@ -68,8 +73,7 @@ fn every_mutant_breaks_one_of_its_laws_and_the_same_worlds_pass_without_it() {
     search(&mut matrix, &mut seeds, &locks::<systems::Raft>());
     println!("{}", matrix.rows);
     if let Some(path) = path {
-        std::fs::write(path, HEADINGS.to_owned() + &matrix.rows)
-            .expect("the file of MUTANTS_TABLE can be written");
+        write_list(path.as_ref(), &matrix);
     }
     if std::env::var_os("QLAB_GOLDEN").is_some_and(|mode| mode == "write") {
         write_seeds(&seeds);

@@ -1,0 +1,75 @@
+//! The seeded bugs of each system and shared part, from the list that their test writes.
+
+use std::path::Path;
+
+use serde::Deserialize;
+
+use crate::spread::Spread;
+use crate::tables::builder::Table;
+use crate::tables::layout::{Layout, number, word};
+
+const FILE: &str = "mutants.csv";
+
+/// A line of the file.
+#[derive(Deserialize)]
+struct Mutant {
+    code: String,
+    /// The codes of the invariants, separated by spaces.
+    found_by: String,
+    median_seeds: u64,
+    most_seeds: u64,
+    commit: String,
+}
+
+pub(super) fn layout(results: &Path) -> Result<Layout, String> {
+    let reason = |error: csv::Error| format!("{FILE}: {error}");
+    let mutants = csv::Reader::from_path(results.join(FILE)).map_err(reason)?.into_deserialize();
+    let mutants: Vec<Mutant> = mutants.collect::<Result<_, _>>().map_err(reason)?;
+    let mut parts: Vec<Vec<&Mutant>> = Vec::new();
+    for mutant in &mutants {
+        match parts.iter_mut().find(|own| own[0].code == mutant.code) {
+            Some(own) => own.push(mutant),
+            None => parts.push(vec![mutant]),
+        }
+    }
+    let first = mutants.first().ok_or_else(|| format!("{FILE} has no seeded bug"))?;
+    let median =
+        |own: &[&Mutant]| Spread::of(own.iter().map(|it| it.median_seeds as f64)).map_or(0.0, |it| it.median);
+    Ok(Table::of(&parts)
+        .titled("code", |own| word(&own[0].code))
+        .titled("seeded bugs", |own| number(own.len().to_string()))
+        .titled("found by", |own| word(invariants(own)))
+        .titled("median seeds", |own| number(median(own).to_string()))
+        .titled("most seeds", |own| number(own.iter().map(|it| it.most_seeds).max().unwrap_or(0).to_string()))
+        .layout(format!(
+            "[The list]({FILE}) has all {} bugs. It is of the commit {}.",
+            mutants.len(),
+            first.commit
+        )))
+}
+
+fn invariants(mutants: &[&Mutant]) -> String {
+    let mut names = Vec::from_iter(mutants.iter().flat_map(|it| it.found_by.split(' ')));
+    names.sort_unstable_by_key(|it| (it.chars().next(), it.len(), *it));
+    names.dedup();
+    names.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_part_of_the_code_has_one_row() {
+        let dir = tempfile::tempdir().unwrap();
+        let list = "code,bug,found_by,faults,median_seeds,most_seeds,commit\n\
+                    raft,a,R10 R4,swarm,1,2,0123abcd\nabd,b,Q1,none,3,3,0123abcd\nraft,c,R4,swarm,5,90,0123abcd\n";
+        std::fs::write(dir.path().join(FILE), list).unwrap();
+        let table = layout(dir.path()).unwrap();
+        assert_eq!(
+            [table.row(0), table.row(1)],
+            [["raft", "2", "R4, R10", "3", "90"], ["abd", "1", "Q1", "3", "3"]]
+        );
+        assert!(table.caption.contains("all 3 bugs"), "{}", table.caption);
+    }
+}
