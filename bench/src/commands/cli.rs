@@ -158,6 +158,9 @@ pub struct RunArgs {
     /// How it is measured.
     #[command(flatten)]
     pub measurement: MeasurementArgs,
+    /// Measure only the plan's cells (configurations) with these names [default: all].
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', requires = "plan")]
+    pub cells: Vec<String>,
     /// The cluster, if it already runs.
     #[command(flatten)]
     pub running: RunningArgs,

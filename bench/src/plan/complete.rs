@@ -18,7 +18,7 @@ impl Point {
         let is_study = self.is_study();
         self.read_subject()?;
         if let Some(random) = self.random.filter(|_| self.has("faults")) {
-            self.faults = random.draw(self, seed, measure)?;
+            self.faults = random.draw(self, seed, self.measure_length.or(measure))?;
         }
         self.check_object()?;
         self.check_groups()?;

@@ -17,7 +17,9 @@ use qlab_report::manifest::FLAGS;
 use self::expansion::{SIZES, Surroundings};
 use self::reader::Reader;
 use super::groups::GROUPS_MAX;
-use super::keys::{REPLICAS_MAX, ROUNDS_MAX_KEY, TURN_LENGTH_KEY};
+use super::keys::{
+    MEASURE_LENGTH_KEY, PERCENT_KEYS, REPLICAS_MAX, ROUNDS_MAX_KEY, TURN_LENGTH_KEY, WARMUP_LENGTH_KEY,
+};
 use super::point::option_table;
 use super::{Plan, Point, Preset, Scalar, Subject, System, TIME_MAX, earlier};
 
@@ -26,7 +28,7 @@ pub(super) const ROUNDS_MAX: i64 = 100;
 /// Default duration of a measurement; longer where faults last longer.
 const MEASURE_DEFAULT: Duration = Duration::from_secs(5);
 /// The shortest measurement.
-const MEASURE_MIN: Duration = Duration::from_millis(100);
+pub(super) const MEASURE_MIN: Duration = Duration::from_millis(100);
 /// The shortest turn, and the one that a precision implies.
 pub(super) const TURN_MIN: Duration = Duration::from_millis(20);
 const TURN_DEFAULT: Duration = Duration::from_millis(200);
@@ -188,6 +190,8 @@ impl Draft {
             let replaced = match key {
                 "rounds" | "precision" => Some(ROUNDS_MAX_KEY),
                 "turns" => Some(TURN_LENGTH_KEY),
+                "warmup" => Some(WARMUP_LENGTH_KEY),
+                "measure" => Some(MEASURE_LENGTH_KEY),
                 _ => None,
             };
             if let Some(replaced) = replaced.filter(|_| given.place.starts_with("--")) {
@@ -201,7 +205,7 @@ impl Draft {
                 cell.planned_systems = cell.systems();
             }
             if key == "load" && !given.values.iter().any(|load| load.to_string().contains('%')) {
-                cell.parameters.remove("percent_of");
+                cell.parameters.retain(|key, _| !PERCENT_KEYS.contains(&&key[..]));
             }
             if SIZES.contains(&key) {
                 cell.parameters.retain(|key, own| own.place.starts_with("--") || !SIZES.contains(&&key[..]));
@@ -279,12 +283,18 @@ impl Draft {
         if points.is_empty() {
             return Err(invalid(file(), "the plan has no cell: add at least one [[cell]]"));
         }
-        let faults_need = points.iter().map(|point| point.faults.window()).max().unwrap_or_default();
+        let usual = points.iter().filter(|point| point.measure_length.is_none());
+        let faults_need = usual.map(|point| point.faults.window()).max().unwrap_or_default();
         let measure = given_measure.unwrap_or(MEASURE_DEFAULT.max(faults_need));
-        points.iter_mut().for_each(|point| point.faults.fit(measure));
+        points.iter_mut().for_each(|point| point.faults.fit(point.measure(measure)));
         let warmup =
             self.header("warmup", Duration::from_secs(2), |value| duration(value, Duration::ZERO))?;
         for (point, cell) in points.iter().zip(cells) {
+            if point.measure_length.is_some() && point.objective.is_some() {
+                let reason = "measure_length does not apply to a capacity: remove it, or pass --measure";
+                return Err(cell.invalid(&self.file, reason));
+            }
+            let (warmup, measure) = (point.warmup_length.unwrap_or(warmup), point.measure(measure));
             let checked = point.faults.check_window(measure).and_then(|()| check_reference(point, &points));
             let checked = checked.and_then(|()| point.check_set_size(warmup + measure));
             checked.map_err(|reason| cell.invalid(&self.file, &reason))?;
@@ -301,7 +311,8 @@ impl Draft {
         }
         let precision = self.header("precision", None, |value| precision(value, &points).map(Some))?;
         let implied_turns = precision.filter(|_| has_ratios(&points)).map(|_| TURN_DEFAULT);
-        let turns = self.header("turns", implied_turns, turn)?.map(|turn| turn.min(measure));
+        let longest = points.iter().filter_map(|point| point.measure_length).fold(measure, Duration::max);
+        let turns = self.header("turns", implied_turns, turn)?.map(|turn| turn.min(longest));
         // A short turn cannot show a queue that grows slowly.
         let is_searched_in_parts =
             |point: &Point| point.objective.is_some() && point.turn_length.is_none_or(|turn| turn < measure);
@@ -342,10 +353,10 @@ impl Draft {
         }
     }
 
-    /// The plan as TOML without `rounds_max` and `turn_length`, for `qlab ab`: the other version may refuse these keys.
+    /// The plan as TOML without the cells' own rounds and times, for `qlab ab`: the other version may refuse these keys.
     pub(crate) fn into_uniform_toml(mut self) -> String {
         for cell in &mut self.cells {
-            for key in [ROUNDS_MAX_KEY, TURN_LENGTH_KEY] {
+            for key in [ROUNDS_MAX_KEY, TURN_LENGTH_KEY, WARMUP_LENGTH_KEY, MEASURE_LENGTH_KEY] {
                 if cell.parameters.remove(key).is_some() {
                     self.source = None;
                 }
@@ -447,6 +458,11 @@ fn check_reference(point: &Point, points: &[Point]) -> Result<(), String> {
     let is_reference =
         |other: &Point| other.cell == *name && other.percent_of.is_none() && other.objective.is_none();
     if points.iter().any(is_reference) {
+        if point.percent_of_own
+            && !points.iter().any(|other| is_reference(other) && other.system == point.system)
+        {
+            return Err(format!("percent_of_own: the cell {name:?} lacks {}: add that system", point.system));
+        }
         return Ok(());
     }
     Err(format!(

@@ -49,7 +49,8 @@ impl Plan {
         let (mut now_s, mut rested_s) = (0.0_f64, 0.0);
         for slot in self.schedule() {
             let point = &self.points[slot.point];
-            let load_s = (point.warmup(self.warmup) + self.measure).as_secs_f64();
+            let measure = point.measure(self.measure);
+            let load_s = (point.warmup(self.warmup) + measure).as_secs_f64();
             let whole_s =
                 |load_s| point.overhead_s() + load_s + point.expected_per_s() * load_s / JUDGED_PER_S;
             let one_s = whole_s(load_s);
@@ -71,7 +72,7 @@ impl Plan {
                 }
                 if let Some(turn) = turn {
                     // Clusters start side by side, and have no cool-down.
-                    now_s += one_s - START_S + SWITCH_S * self.measure.div_duration_f64(turn);
+                    now_s += one_s - START_S + SWITCH_S * measure.div_duration_f64(turn);
                     if slot.round == 1 && point.needs_continuous_window() {
                         now_s += load_s;
                     }

@@ -1,10 +1,12 @@
 //! The keys of a cell. The value of each is checked here, whether a plan or a flag has set it.
 
+use std::time::Duration;
+
 use qlab_loadgen::mix::Mix;
 use qlab_report::{Durability, Verdict};
 use qlab_transport::internal::Congestion;
 
-use super::draft::{ROUNDS_MAX, TURN_MIN, duration};
+use super::draft::{MEASURE_MIN, ROUNDS_MAX, TURN_MIN, duration};
 use super::groups::GROUPS_MAX;
 use super::point::NOT_IN_NAMES;
 use super::preset::{key_distribution, range, value_sizes};
@@ -15,9 +17,13 @@ use super::{Load, Machine, Point, Preset, Random, Scalar, Sites, System};
 pub(super) const REPLICAS_MAX: i64 = 63;
 /// The key that gives the number of replicas by the faults that they tolerate.
 pub(super) const TOLERATE: &str = "tolerate";
-/// The keys by which a cell departs from the rounds and the turns of its plan.
+/// The keys by which a cell departs from the rounds and the times of its plan.
 pub(super) const ROUNDS_MAX_KEY: &str = "rounds_max";
 pub(super) const TURN_LENGTH_KEY: &str = "turn_length";
+pub(super) const WARMUP_LENGTH_KEY: &str = "warmup_length";
+pub(super) const MEASURE_LENGTH_KEY: &str = "measure_length";
+/// The keys that name the cell to which a load in percent refers.
+pub(super) const PERCENT_KEYS: [&str; 2] = ["percent_of", "percent_of_own"];
 /// Highest number of keys.
 const KEYS_MAX: i64 = 1 << 31;
 /// Highest number of operations in one request.
@@ -35,7 +41,7 @@ const GENERATORS_MAX: i64 = 64;
 
 impl Point {
     /// The keys of a cell besides its name and the tables of switches.
-    pub const KEYS: [&'static str; 35] = [
+    pub const KEYS: [&'static str; 38] = [
         "system",
         "program",
         "replicas",
@@ -49,7 +55,8 @@ impl Point {
         "keys",
         "key_distribution",
         "load",
-        "percent_of",
+        PERCENT_KEYS[0],
+        PERCENT_KEYS[1],
         "connections",
         "client_timeout_ms",
         "pack",
@@ -71,6 +78,8 @@ impl Point {
         Sites::LEADER,
         ROUNDS_MAX_KEY,
         TURN_LENGTH_KEY,
+        WARMUP_LENGTH_KEY,
+        MEASURE_LENGTH_KEY,
     ];
 
     /// The form in which the names of cells and the results have a parameter's value, however it was typed.
@@ -85,7 +94,8 @@ impl Point {
             "value_bytes" if range(text).is_some() => value_sizes(value)?.to_string(),
             "workload" => Preset::read(text)?.name,
             "acquire" => text.to_lowercase(),
-            "expected" | "percent_of" | "program" | "slo" | TURN_LENGTH_KEY => text.clone(),
+            "expected" | "percent_of" | "percent_of_own" | "program" | "slo" => text.clone(),
+            TURN_LENGTH_KEY | WARMUP_LENGTH_KEY | MEASURE_LENGTH_KEY => text.clone(),
             key if Sites::KEYS.contains(&key) || key == Sites::LEADER => Sites::normal(key, text),
             key => return Scalar::typed(key, text),
         }))
@@ -114,6 +124,11 @@ impl Point {
             "key_distribution" => self.key_distribution = key_distribution(&value.word::<String>()?)?,
             "load" => self.load = value.word()?,
             "percent_of" => self.percent_of = Some(value.word()?),
+            // It sorts after `percent_of`.
+            "percent_of_own" if self.percent_of.is_some() => {
+                return Err("remove either this key or percent_of".into());
+            }
+            "percent_of_own" => (self.percent_of, self.percent_of_own) = (Some(value.word()?), true),
             "connections" => self.connections = value.whole((1, CONNECTIONS_MAX.into()))?,
             "client_timeout_ms" => self.client_timeout_ms = Some(value.whole(CLIENT_TIMEOUT_MS)?),
             "pack" => self.pack = value.whole((1, PACK_MAX))?,
@@ -130,6 +145,8 @@ impl Point {
             }
             ROUNDS_MAX_KEY => self.rounds_max = Some(value.whole((1, ROUNDS_MAX))?),
             TURN_LENGTH_KEY => self.turn_length = Some(duration(value, TURN_MIN)?),
+            WARMUP_LENGTH_KEY => self.warmup_length = Some(duration(value, Duration::ZERO)?),
+            MEASURE_LENGTH_KEY => self.measure_length = Some(duration(value, MEASURE_MIN)?),
             "expected" => self.expected = Some(expected(value)?),
             key if Machine::KEYS.contains(&key) => self.machine.set(key, value)?,
             key if Sites::KEYS.contains(&key) || key == Sites::LEADER => self.sites.set(key, value)?,

@@ -31,7 +31,8 @@ impl Point {
 
     /// Duration of the load before the measurement in a plan with this usual duration.
     pub fn warmup(&self, usual: Duration) -> Duration {
-        usual + self.setup().filter(|_| self.running.is_none()).map_or(Duration::ZERO, |setup| setup.warmup)
+        self.warmup_length.unwrap_or(usual)
+            + self.setup().filter(|_| self.running.is_none()).map_or(Duration::ZERO, |setup| setup.warmup)
     }
 
     /// Number of the replicas that the laboratory starts.

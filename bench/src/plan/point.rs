@@ -66,6 +66,8 @@ pub struct Point {
     /// The cell to which a load such as `open:10%` refers: it offers that share of the lowest throughput there, in the same round. It is
     /// measured last in its round.
     pub percent_of: Option<String>,
+    /// Like `percent_of`, but each system is offered that share of its own throughput in the named cell.
+    pub(crate) percent_of_own: bool,
     /// The objective of the search to which this load belongs; `None` if no capacity is searched.
     pub objective: Option<Objective>,
     /// Client connections to each group.
@@ -80,6 +82,10 @@ pub struct Point {
     pub(crate) rounds_max: Option<u32>,
     /// The length of the cell's turns, in a plan that has turns. The flag `--turns` replaces it.
     pub(crate) turn_length: Option<Duration>,
+    /// The length of the cell's warm-up, instead of the plan's. The flag `--warmup` replaces it.
+    pub(crate) warmup_length: Option<Duration>,
+    /// The length of the cell's measurements, instead of the plan's; not for a capacity. The flag `--measure` replaces it.
+    pub(crate) measure_length: Option<Duration>,
     /// As it was given. The mix of a complete point has it.
     pub(crate) delete_fraction: f64,
     /// Microseconds for which idle replicas look for news before they sleep.
@@ -188,6 +194,7 @@ impl Point {
             key_distribution: KeyDistribution::Uniform,
             load: Load::Offered(Offered::Closed { outstanding: 64 }),
             percent_of: None,
+            percent_of_own: false,
             objective: None,
             connections: 16,
             client_timeout_ms: None,
@@ -195,6 +202,8 @@ impl Point {
             gather_us: 0,
             rounds_max: None,
             turn_length: None,
+            warmup_length: None,
+            measure_length: None,
             delete_fraction: 0.0,
             spin_us: 0,
             datagram_bytes: None,
@@ -279,7 +288,7 @@ impl Point {
     /// Duration of the measurement in a plan with this usual duration.
     pub fn measure(&self, usual: Duration) -> Duration {
         let is_overload_after_search = self.objective.is_some() && !self.faults.is_empty();
-        if is_overload_after_search { OVERLOAD_MEASURE } else { usual }
+        if is_overload_after_search { OVERLOAD_MEASURE } else { self.measure_length.unwrap_or(usual) }
     }
 
     /// All switches that distinguish this point from others of its system: the protocol's, the state machine's and the sites.

@@ -20,12 +20,13 @@ impl Plan {
     /// The length of a point's turns; `None` if it has an undivided window.
     pub(crate) fn turn_of(&self, point: &Point) -> Option<Duration> {
         let usual = self.turns.filter(|_| point.why_undivided().is_none())?;
-        Some(point.turn_length.map_or(usual, |own| own.min(self.measure)))
+        Some(point.turn_length.unwrap_or(usual).min(point.measure(self.measure)))
     }
 
     /// About the memory that a point needs while it takes turns: for each replica, and for its history.
     pub(crate) fn resident_bytes(&self, point: &Point) -> (u64, u64) {
-        let operations = point.expected_per_s() * (point.warmup(self.warmup) + self.measure).as_secs_f64();
+        let operations =
+            point.expected_per_s() * (point.warmup(self.warmup) + point.measure(self.measure)).as_secs_f64();
         (
             point.needed_bytes() / u64::from(point.processes()) + self.log_bytes(point),
             (operations * OPERATION_BYTES) as u64,

@@ -76,6 +76,9 @@ pub(crate) struct Offered {
     pub(crate) saturates: bool,
     /// The cell to whose lowest throughput its load refers.
     pub(crate) percent_of: Option<String>,
+    /// Whether only the throughput of its own system counts there.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) percent_of_own: bool,
     /// Why it cannot take turns, for people.
     pub(crate) obstacle: Option<String>,
 }
@@ -97,6 +100,8 @@ impl Clusters<'_> {
             .filter(can_start)
             .with_context(|| format!("row {row} was not offered in this form"))?;
         let mut point = outstanding.map_or_else(|| point.clone(), |it| point.with_outstanding(it));
+        // `qlab ab` deals the same window to all rows.
+        point.measure_length = None;
         if let Some(base_per_s) = base_per_s {
             point.load = point.load.relative_to(base_per_s);
         }
@@ -111,6 +116,7 @@ impl Clusters<'_> {
             cell: point.cell.clone(),
             saturates: point.load == Load::Saturate,
             percent_of: point.percent_of.clone(),
+            percent_of_own: point.percent_of_own,
             obstacle: kind
                 .map(|kind| format!("{kind} cannot be compared in turns"))
                 .or_else(|| self.obstacle(point)),

@@ -197,6 +197,8 @@ fn row(point: &Point) -> Vec<qlab_report::layout::Entry> {
     let switches = point.all_switches().into_iter().map(|(name, value)| format!("{name}={value}"));
     let faults = (!point.faults.is_empty()).then(|| point.faults.to_string());
     let connections = point.has("connections").then(|| format!("connections={}", point.connections));
+    let times = [("warmup_length", point.warmup_length), ("measure_length", point.measure_length)];
+    let times = times.into_iter().filter_map(|(key, own)| Some(format!("{key}={:?}", own?)));
     vec![
         word(&point.cell),
         word(point.system.name()),
@@ -206,6 +208,8 @@ fn row(point: &Point) -> Vec<qlab_report::layout::Entry> {
         number(shown("value_bytes", bytes(point.values.mean().into()))),
         number(shown("read_fraction", format!("{} %", count(100.0 * point.mix.read_fraction())))),
         word(shown("keys", format!("{} {}", count(point.keys.into()), point.key_distribution))),
-        word(connections.into_iter().chain(switches).chain(faults).collect::<Vec<_>>().join(" ")),
+        word(
+            connections.into_iter().chain(switches).chain(faults).chain(times).collect::<Vec<_>>().join(" "),
+        ),
     ]
 }

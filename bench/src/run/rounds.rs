@@ -154,10 +154,13 @@ impl<'a, 'p> Runner<'a, 'p> {
         self.results.progress.inc(1);
     }
 
-    /// Gives a job its share of the lowest throughput in another cell of the same round.
+    /// Gives a job its share of the lowest throughput, or of its system's, in another cell of the same round.
     fn with_rate(&mut self, job: Job) -> Option<Job> {
-        let is_reference =
-            |row: &&Cell| row.round == job.slot.round && job.point.percent_of.as_ref() == Some(&row.cell);
+        let is_reference = |row: &&Cell| {
+            row.round == job.slot.round
+                && job.point.percent_of.as_ref() == Some(&row.cell)
+                && (!job.point.percent_of_own || row.system == job.point.system.to_string())
+        };
         let throughputs =
             self.results.cells().iter().filter(is_reference).filter_map(|row| row.throughput_per_s);
         let Some(lowest_per_s) = throughputs.min_by(f64::total_cmp) else {
@@ -176,10 +179,12 @@ impl<'a, 'p> Runner<'a, 'p> {
     /// The row of each job that gets one. Open loops take their turns before closed ones, whose heavy writes would reach into their tails.
     pub(super) fn measure_all(&mut self, plan: &Plan, jobs: &[Job]) -> anyhow::Result<Vec<Option<Row>>> {
         let mut rows: Vec<_> = jobs.iter().map(|job| self.results.replay(job)).collect();
-        let kind = |job: &Job| Some((job.point.load.is_closed(), plan.turn_of(&job.point)?));
-        for (is_closed, length) in BTreeSet::from_iter(jobs.iter().filter_map(kind)) {
+        let kind = |Job { point, .. }: &Job| {
+            Some((point.load.is_closed(), plan.turn_of(point)?, point.measure(plan.measure)))
+        };
+        for (is_closed, length, measure) in BTreeSet::from_iter(jobs.iter().filter_map(kind)) {
             let takes_part = |(job, row): &(&Job, &mut Option<Row>)| {
-                row.is_none() && kind(job) == Some((is_closed, length))
+                row.is_none() && kind(job) == Some((is_closed, length, measure))
             };
             let (jobs, rows): (Vec<_>, Vec<_>) = jobs.iter().zip(&mut rows).filter(takes_part).unzip();
             if !jobs.is_empty() && !self.interrupt.is_requested() {

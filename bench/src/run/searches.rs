@@ -127,15 +127,20 @@ impl Runner<'_, '_> {
     /// so wrong that it has become the job's row.
     pub(super) fn saturate(&mut self, job: &Job) -> anyhow::Result<Option<Job>> {
         let plan = Plan {
-            measure: self.plan.measure.min(SATURATION_STEP_MAX),
-            warmup: self.plan.warmup.min(SATURATION_STEP_MAX / 2),
+            measure: job.point.measure_length.unwrap_or(self.plan.measure).min(SATURATION_STEP_MAX),
+            warmup: job.point.warmup_length.unwrap_or(self.plan.warmup).min(SATURATION_STEP_MAX / 2),
             ..self.plan.clone()
         };
         let mut search = Saturation::new(job.point.outstanding_range());
         while let Some(outstanding) = search.next() {
             let step = Job {
                 slot: job.slot,
-                point: Point { faults: Schedule::default(), ..job.point.with_outstanding(outstanding) },
+                point: Point {
+                    faults: Schedule::default(),
+                    warmup_length: None,
+                    measure_length: None,
+                    ..job.point.with_outstanding(outstanding)
+                },
             };
             let measured = self.measurer.continuous(&plan, &step, self.results)?;
             let cell = &measured.cell;

@@ -208,7 +208,7 @@ impl Clusters<'_> {
         let witness = is_used_here.then(|| Witness::begin(self.work)).transpose()?;
         let hosts = self.hosts.iter().map(|agent| agent.dialogue()).collect();
         let mut table = Seated { seats, witness, hosts, progress: &results.progress, is_live: self.is_live };
-        if !self.dealer.deal(&mut table, &lengths, plan.measure)? {
+        if !self.dealer.deal(&mut table, &lengths, jobs[0].point.measure(plan.measure))? {
             return Ok(false);
         }
         Ok(seats.iter().all(|seat| seat.call(Call::Sustain).is_some()))

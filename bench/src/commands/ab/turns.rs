@@ -68,17 +68,36 @@ fn place_of_plan(flags: &[String]) -> Option<usize> {
         .find(|last| parser.try_get_matches_from_mut(&flags[..=*last]).is_ok_and(|it| it.contains_id("plan")))
 }
 
-/// Replaces the name of a plan inside this program by a file in `dir`. A version may lack that plan, or have other cells under its name.
+/// Replaces the name of a plan inside this program by a file in `dir`. A version may lack that plan, have other cells under its name,
+/// or lack `--cells`.
 fn with_plan_as_file(mut flags: Vec<String>, dir: &Path) -> anyhow::Result<Vec<String>> {
     if let Some(place) = place_of_plan(&flags)
         && let Some((name, _)) = Plan::embedded(&flags[place])
     {
-        let text = Plan::draft(name)?.into_uniform_toml();
-        let path = dir.join(format!("{name}.toml"));
-        std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
+        let (mut draft, path) = (Plan::draft(name)?, dir.join(format!("{name}.toml")));
         flags[place] = path.display().to_string();
+        let cells = take_cells(&mut flags);
+        if !cells.is_empty() {
+            draft.keep_cells(&cells)?;
+        }
+        std::fs::write(&path, draft.into_uniform_toml())
+            .with_context(|| format!("cannot write {}", path.display()))?;
     }
     Ok(flags)
+}
+
+/// Removes `--cells` from valid flags, and returns its names.
+fn take_cells(flags: &mut Vec<String>) -> Vec<String> {
+    let mut names = Vec::new();
+    while let Some(place) = flags.iter().position(|it| it == "--cells" || it.starts_with("--cells=")) {
+        let list = match flags.remove(place).split_once('=') {
+            Some((_, list)) => list.to_owned(),
+            None if place < flags.len() => flags.remove(place),
+            None => String::new(),
+        };
+        names.extend(list.split(',').map(str::to_owned));
+    }
+    names
 }
 
 /// Measures both versions, and prints the answer.
@@ -331,5 +350,20 @@ impl Table for Seated<'_> {
         self.runs
             .iter_mut()
             .try_for_each(|run| run.ask(Request::Close(Closing { noise, ..closing })).map(drop))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_chosen_cells_of_a_built_in_plan_reach_both_versions_in_its_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let flags = ["workloads", "--cells", "usual,zipfian", "--seed=1", "--cells=80-ms"].map(String::from);
+        let passed = with_plan_as_file(flags.into(), dir.path()).unwrap();
+        assert_eq!(passed[1..], ["--seed=1"]);
+        let text = std::fs::read_to_string(&passed[0]).unwrap();
+        assert!(text.matches("[[cell]]").count() == 3 && !text.contains("_length"), "{text}");
     }
 }

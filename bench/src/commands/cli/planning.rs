@@ -27,6 +27,9 @@ impl RunArgs {
             None if describes_cell => one_cell(self.faults.is_some(), self.cell.program.is_some()),
             None => Plan::draft("quick")?,
         };
+        if !self.cells.is_empty() {
+            draft.keep_cells(&self.cells)?;
+        }
         lists.into_iter().try_for_each(|(key, lists)| draft.set_lists(key, lists))?;
         for (key, text) in singles.into_iter().chain(self.plan_flags()) {
             draft.set(key, vec![Scalar::Text(text.clone())]);

@@ -200,7 +200,7 @@ fn the_window_of_a_built_in_plan_grows_to_fit_the_faults_of_a_flag() {
         ("comparison --faults random", 4_000),
         ("comparison --faults pause:0@500ms/100ms", 600),
         ("regions --system raft --faults lose-site:all@20s", 32_000),
-        ("endurance --faults pause:0@1s", 150_000),
+        ("endurance --faults pause:0@10s", 90_000),
     ] {
         let plan = plan(&format!("qlab run {flags}"));
         assert_eq!(plan.measure.as_millis(), measure_ms, "{flags}");

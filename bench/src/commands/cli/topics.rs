@@ -33,7 +33,10 @@ const TOPICS: [(&str, &[&str]); 9] = [
         ],
     ),
     ("Regions", &["sites", "client-site", "leader-site", "distances"]),
-    ("Measurement", &["warmup", "measure", "repeats", "turns", "precision", "max-time", "seed", "resume"]),
+    (
+        "Measurement",
+        &["cells", "warmup", "measure", "repeats", "turns", "precision", "max-time", "seed", "resume"],
+    ),
     ("Several hosts", &["hosts", "launcher", "ports", "wait-for-hosts"]),
     ("Output", &["all", "json", "live", "open", "out", "dry-run"]),
     ("Prediction", &["cluster", "what-if", "validate"]),

@@ -10,12 +10,26 @@ use qlab_input::written_duration;
 use super::expansion::Surroundings;
 use super::{Draft, DraftCell, MEASURE_MIN, duration};
 use crate::plan::faults::Random;
+use crate::plan::keys::MEASURE_LENGTH_KEY;
 use crate::plan::{Point, Scalar, Schedule};
 
 impl Draft {
-    /// If these faults do not fit, lengthens the plan's window until it shows them and the recovery from
+    /// If these faults do not fit, lengthens the windows of the plan and its cells until they show the faults and the recovery from
     /// them.
     pub(crate) fn grow_window_for(&mut self, faults: &str) {
+        for place in 0..self.cells.len() {
+            let DraftCell { name, parameters, .. } = &mut self.cells[place];
+            if let Some(setting) = parameters.get_mut(MEASURE_LENGTH_KEY)
+                && let Ok(own) = duration(&setting.values[0], MEASURE_MIN)
+                && let Some(needed) = longer_window(faults, own)
+            {
+                let [own, needed] = [own, needed].map(written_duration);
+                let note =
+                    format!("the window of the cell {name} grows from {own} to {needed} to fit the faults");
+                setting.values = vec![Scalar::Text(needed)];
+                self.note(note);
+            }
+        }
         if let Ok(Some(own)) = self.header("measure", None, |value| duration(value, MEASURE_MIN).map(Some))
             && let Some(needed) = longer_window(faults, own)
         {

@@ -1,11 +1,30 @@
-//! What `--system` makes of a plan's cells, and which systems a plan must do without.
+//! What `--system` and `--cells` make of a plan's cells, and which systems a plan must do without.
 
 use std::collections::BTreeSet;
 
 use super::{Draft, DraftCell, PlanError, invalid};
 use crate::plan::Scalar;
+use crate::plan::keys::PERCENT_KEYS;
 
 impl Draft {
+    /// Keeps the cells with these names, and those to which their loads in percent refer.
+    pub(crate) fn keep_cells(&mut self, names: &[String]) -> Result<(), PlanError> {
+        let known = BTreeSet::from_iter(self.cells.iter().map(|cell| cell.name.clone()));
+        let mut kept = BTreeSet::from_iter(names.iter().map(|name| name.trim().to_owned()));
+        if let Some(name) = kept.difference(&known).next() {
+            let known = Vec::from_iter(known.iter().cloned()).join(", ");
+            let reason = format!("{} has no cell {name:?}; choose from {known}", self.file);
+            return Err(invalid("--cells".to_owned(), &reason));
+        }
+        let chosen = self.cells.iter().filter(|cell| kept.contains(&cell.name));
+        let settings = chosen.flat_map(|cell| PERCENT_KEYS.map(|key| cell.parameters.get(key))).flatten();
+        let references = Vec::from_iter(settings.flat_map(|it| &it.values).map(Scalar::to_string));
+        kept.extend(references);
+        self.cells.retain(|cell| kept.contains(&cell.name));
+        self.source = None;
+        Ok(())
+    }
+
     /// Fits the cells to the systems that a flag has set. It removes the switches of other systems, and the cells
     /// that had no others. Of several cells with one name, a system stays in those that had it, or else in the first.
     pub fn drop_foreign_switches(&mut self) -> Result<(), PlanError> {

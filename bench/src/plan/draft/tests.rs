@@ -50,8 +50,8 @@ fn errors_for_unknown_keys_name_the_line_and_the_valid_keys() {
     assert_eq!(
         error("replcas = 3"),
         "plans/x.toml:5: unknown key \"replcas\"; valid keys: name, system, program, replicas, tolerate, groups, durability, workload, value_bytes, \
-         read_fraction, delete_fraction, keys, key_distribution, load, percent_of, connections, client_timeout_ms, pack, gather_us, spin_us, datagram_bytes, congestion, generators, faults, expected, slo, machine, lease_ms, \
-         holder_dies_every, acquire, sites, client_site, distances, leader_site, rounds_max, turn_length, "
+         read_fraction, delete_fraction, keys, key_distribution, load, percent_of, percent_of_own, connections, client_timeout_ms, pack, gather_us, spin_us, datagram_bytes, congestion, generators, faults, expected, slo, machine, lease_ms, \
+         holder_dies_every, acquire, sites, client_site, distances, leader_site, rounds_max, turn_length, warmup_length, measure_length, "
             .to_owned()
             + &System::names().join(", ")
     );
@@ -213,4 +213,38 @@ fn flags_replace_the_rounds_and_turns_of_cells_and_earlier_versions_get_none() {
     assert!(
         uniform.contains("saturate") && !uniform.contains("rounds_max") && !uniform.contains("turn_length")
     );
+}
+
+#[test]
+fn a_cell_has_its_own_times_unless_flags_replace_them() {
+    let times = |flag: Option<&'static str>| {
+        let text = "name = 'a'\nwarmup = '1s'\nmeasure = '2s'\n[[cell]]\nname = 'b'\nwarmup_length = '3s'\nmeasure_length = '9s'";
+        let mut draft = Draft::parse("a.toml", text).unwrap();
+        flag.into_iter().for_each(|key| draft.set(key, vec![Scalar::Text("5s".to_owned())]));
+        let plan = draft.finish().unwrap();
+        [plan.points[0].warmup(plan.warmup), plan.points[0].measure(plan.measure)].map(|it| it.as_secs())
+    };
+    assert_eq!([times(None), times(Some("warmup")), times(Some("measure"))], [[3, 9], [5, 9], [3, 5]]);
+}
+
+#[test]
+fn faults_must_fit_into_the_window_of_their_cell_and_a_capacity_has_none() {
+    assert!(plan("faults = 'pause:0@8s/1s'\nmeasure_length = '12s'").is_ok());
+    assert!(plan("faults = 'pause:0@8s/1s'\nmeasure_length = '2s'").is_err());
+    assert!(
+        error("load = 'capacity:p99=9ms'\nmeasure_length = '2s'").contains("does not apply to a capacity")
+    );
+}
+
+#[test]
+fn chosen_cells_keep_the_cells_that_their_loads_refer_to() {
+    let kept = |name: &str| {
+        let text = "name = 'p'\n[[cell]]\nname = 'a'\n[[cell]]\nname = 'b'\n[[cell]]\nname = 'c'\nload = 'open:9%'\npercent_of = 'a'";
+        let mut draft = Draft::parse("p.toml", text).unwrap();
+        draft.keep_cells(&[name.to_owned()]).map_err(|error| error.to_string())?;
+        let stored = Draft::parse("again", &draft.finish().unwrap().source).unwrap().finish().unwrap();
+        Ok(String::from_iter(stored.points.into_iter().map(|point| point.cell)))
+    };
+    assert_eq!([kept("b"), kept("c")], [Ok("b".to_owned()), Ok("ac".to_owned())]);
+    assert_eq!(kept("d"), Err("--cells: p.toml has no cell \"d\"; choose from a, b, c".to_owned()));
 }

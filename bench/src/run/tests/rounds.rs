@@ -45,6 +45,15 @@ fn a_load_in_percent_follows_the_slowest_system_of_the_same_round() {
 }
 
 #[test]
+fn a_load_in_percent_can_follow_each_systems_own_throughput() {
+    let relative = "[[cell]]\nname = 'b'\nsystem = ['raft', 'abd']\nload = 'open:50%'\npercent_of_own = 'a'";
+    let script = Script::new(|_, job| if job.point.system.name() == "raft" { 1_000.0 } else { 30_000.0 });
+    let ran = script.run(&plan(&format!("rounds = 1\nshuffle = false\n{TWO_SYSTEMS}{relative}")));
+    let rates: Vec<_> = ran.cells().iter().filter_map(|cell| cell.offered_per_s).collect();
+    assert_eq!(rates, [500.0, 15_000.0]);
+}
+
+#[test]
 fn a_system_that_cannot_be_measured_misses_its_objectives() {
     let mut script = Script::steady();
     script.missing = Some("abd");
@@ -64,6 +73,18 @@ fn open_loops_take_turns_before_closed_ones_and_faults_take_none() {
     assert_eq!(ran.script.measured[4..], ["1 raft b"]);
     let cycles = ran.cells().iter().flat_map(|cell| Extras::of(cell).turns).map(|turn| turn.cycle);
     assert_eq!(cycles.collect::<Vec<_>>(), [1, 1, 2, 2]);
+}
+
+#[test]
+fn a_cell_with_its_own_window_has_its_own_turns() {
+    let long = "[[cell]]\nname = 'b'\nsystem = ['raft', 'abd']\nmeasure_length = '9s'\nwarmup_length = '3s'";
+    let text = format!(
+        "rounds = 1\nshuffle = false\nturns = '200ms'\nwarmup = '1s'\nmeasure = '2s'\n{TWO_SYSTEMS}{long}"
+    );
+    let ran = Script::steady().run(&plan(&text));
+    assert_eq!(ran.script.interleaved, [["1 raft a", "1 abd a"], ["1 raft b", "1 abd b"]]);
+    let times = Vec::from_iter(ran.cells().iter().map(|cell| (cell.warmup_ms, cell.measure_ms)));
+    assert_eq!(times, [(1_000, 2_000), (1_000, 2_000), (3_000, 9_000), (3_000, 9_000)]);
 }
 
 #[test]

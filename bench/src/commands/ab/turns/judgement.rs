@@ -81,6 +81,8 @@ impl Row {
     /// The old version's lowest throughput in the last round of the cell to which its load refers.
     pub(super) fn base_per_s(&self, rows: &[Self]) -> Option<f64> {
         let bases = rows.iter().filter(|row| self.offered.percent_of.as_ref() == Some(&row.offered.cell));
+        let bases =
+            bases.filter(|row| !self.offered.percent_of_own || row.offered.system == self.offered.system);
         bases.filter_map(|row| row.rounds.last()?.old.as_ref()?.throughput_per_s).min_by(f64::total_cmp)
     }
 
