@@ -102,7 +102,7 @@ use crate::common::files::{is_path, read_file};
 pub const MAIN_JOB: &str = "comparison";
 
 /// The plans inside the program, by name.
-const EMBEDDED: [(&str, &str); 46] = [
+const EMBEDDED: [(&str, &str); 50] = [
     (MAIN_JOB, include_str!("../plans/comparison.toml")),
     ("quick", include_str!("../plans/quick.toml")),
     ("floor", include_str!("../plans/floor.toml")),
@@ -110,8 +110,10 @@ const EMBEDDED: [(&str, &str); 46] = [
     ("layers", include_str!("../plans/layers.toml")),
     ("overview", include_str!("../plans/overview.toml")),
     ("headline", include_str!("../plans/headline.toml")),
+    ("workloads", include_str!("../plans/workloads.toml")),
     ("headline-capacity", include_str!("../plans/headline-capacity.toml")),
     ("headline-faults", include_str!("../plans/headline-faults.toml")),
+    ("fault-grid", include_str!("../plans/fault-grid.toml")),
     ("headline-machines", include_str!("../plans/headline-machines.toml")),
     ("long-windows", include_str!("../plans/long-windows.toml")),
     ("processors", include_str!("../plans/processors.toml")),
@@ -122,6 +124,7 @@ const EMBEDDED: [(&str, &str); 46] = [
     ("regions", include_str!("../plans/regions.toml")),
     ("conflicts", include_str!("../plans/conflicts.toml")),
     ("lost-region", include_str!("../plans/lost-region.toml")),
+    ("congestion", include_str!("../plans/congestion.toml")),
     ("slowdown", include_str!("../plans/slowdown.toml")),
     ("pipelining", include_str!("../plans/pipelining.toml")),
     ("ablation", include_str!("../plans/ablation.toml")),
@@ -145,6 +148,7 @@ const EMBEDDED: [(&str, &str); 46] = [
     ("products-control", include_str!("../plans/products-control.toml")),
     ("gossip", include_str!("../plans/gossip.toml")),
     ("gossip-interval", include_str!("../plans/gossip-interval.toml")),
+    ("crdts", include_str!("../plans/crdts.toml")),
     ("gossip-quick", include_str!("../plans/gossip-quick.toml")),
     ("gossip-worlds", include_str!("../plans/gossip-worlds.toml")),
     ("clock", include_str!("../plans/clock.toml")),
@@ -395,11 +399,11 @@ pub(crate) mod tests {
         assert_eq!(
             error,
             "unknown plan \"flor\"; choose one of comparison, quick, floor, single, layers, overview, \
-             headline, headline-capacity, headline-faults, headline-machines, long-windows, processors, endurance, scaling, groups, connections, regions, \
-             conflicts, lost-region, slowdown, pipelining, ablation, ablation-capacity, \
+             headline, workloads, headline-capacity, headline-faults, fault-grid, headline-machines, long-windows, processors, endurance, scaling, groups, connections, regions, \
+             conflicts, lost-region, congestion, slowdown, pipelining, ablation, ablation-capacity, \
              quorum, wan, locks, faults, quorum-faults, outages, partitions, membership, random-faults, byzantine, \
              bft, bft-regions, bft-small, \
-             products, products-tuned, products-faults, products-control, gossip, gossip-interval, gossip-quick, gossip-worlds, clock, \
+             products, products-tuned, products-faults, products-control, gossip, gossip-interval, crdts, gossip-quick, gossip-worlds, clock, \
              clock-quick, or give the path of a .toml file"
         );
         assert!(Plan::draft("./none.toml").unwrap_err().to_string().starts_with("./none.toml: "));
