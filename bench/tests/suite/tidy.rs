@@ -309,6 +309,19 @@ fn the_wrapper_of_rustc_changes_only_test_programs_of_the_dev_profile() {
 }
 
 #[test]
+fn every_package_describes_itself() {
+    let mut faults = Vec::new();
+    for package in PACKAGES.iter() {
+        for key in ["description", "keywords", "readme"] {
+            if package.manifest["package"].get(key).is_none() {
+                faults.push(format!("{}/Cargo.toml: add `{key}`", package.folder));
+            }
+        }
+    }
+    assert_none(faults, "A registry shows these keys on the page of a package.");
+}
+
+#[test]
 fn every_package_carries_the_licences() {
     let mut faults = Vec::new();
     for (package, licence) in PACKAGES.iter().flat_map(|package| LICENCES.map(|licence| (package, licence))) {
