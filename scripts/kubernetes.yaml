@@ -5,6 +5,9 @@
 #   qlab run floor --launcher 'kubectl exec -i {host} --' --hosts quorumlab-0,quorumlab-1,quorumlab-2,quorumlab-3
 #   kubectl delete -f scripts/kubernetes.yaml
 #
+# qlab copies itself to the pods, so it must run on Linux. From macOS, build the image of the Dockerfile, add kubectl to it, and run qlab
+# in that container. The pods can use the same image, which gives them the right C library.
+#
 # The load comes from the pods after those that the replicas need. A pod cannot raise the limits of socket buffers, so do that on the nodes:
 #
 #   sudo sysctl -w net.core.rmem_max=4194304 net.core.wmem_max=4194304
