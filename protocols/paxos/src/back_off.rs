@@ -11,6 +11,18 @@ const BACK_OFF_RETRIES_MAX: u32 = 64;
 /// How often the retry interval of an attempt is doubled, at most. If replicas answer more slowly than questions are repeated,
 /// the repetitions are what keeps them busy, so the interval must be able to grow beyond any delay that load causes.
 const REPEATS_DOUBLED_MAX: u32 = 5;
+/// The time of a byte at 100 Mbit/s.
+const BYTE_NS: u64 = 80;
+/// A rival's attempt is taken to last at most so many times the phase that it has just defeated.
+const LOST_PHASES_MAX: u32 = 4;
+
+/// The limit of the first back-off. It must cover a rival's attempt, or each proposer loses several attempts until the doublings have
+/// reached that length. The promises and accepts of an attempt carry `attempt_bytes`, which takes long on a slow link. On a fast one, the
+/// `lost` phase was short. Safety depends on no back-off, and progress only on their growth.
+pub(crate) fn first_back_off(usual: Duration, attempt_bytes: usize, lost: Duration) -> Duration {
+    let transfer = Duration::from_nanos(BYTE_NS * attempt_bytes as u64);
+    usual.max(transfer.min(LOST_PHASES_MAX * lost))
+}
 
 /// The longest time that a proposer waits after `rejections` rejections in a row, if it waits up to `first` after the first one.
 /// Zero counts as one.
@@ -28,6 +40,18 @@ pub(crate) fn retry_after(retry_interval: Duration, repeats: u32) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_first_back_off_is_longer_only_for_large_values_on_a_slow_link() {
+        let first_ms = |attempt_bytes, lost_us| {
+            first_back_off(Duration::from_millis(2), attempt_bytes, Duration::from_micros(lost_us))
+                .as_millis()
+        };
+        assert_eq!(
+            [first_ms(1_000, 90_000), first_ms(1_000_000, 400), first_ms(1_000_000, 90_000)],
+            [2, 2, 80]
+        );
+    }
 
     #[test]
     fn back_offs_double_up_to_the_maximum() {

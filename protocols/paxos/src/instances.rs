@@ -19,7 +19,7 @@ use rand_pcg::Pcg32;
 
 use crate::Ballot;
 use crate::attempts::{Attempts, Phase};
-use crate::back_off::{back_off_max, retry_after};
+use crate::back_off::{back_off_max, first_back_off, retry_after};
 use crate::journal::Journal;
 use crate::message::{KeyedStep, Message, Step};
 use crate::own::OwnReplies;
@@ -204,7 +204,10 @@ impl<V: Stored, C> Instances<V, C> {
         let Some(attempt) = self.attempts.get_mut(place) else { return };
         attempt.phase = Phase::BackingOff;
         attempt.rejections += 1;
-        let longest = back_off_max(self.back_off, self.retry_interval, attempt.rejections);
+        let accepted = self.registers.get(place).accepted.as_ref();
+        let attempt_bytes = 2 * self.seat.peers().len() * accepted.map_or(0, |it| it.value.size_bytes());
+        let first = first_back_off(self.back_off, attempt_bytes, now.since(attempt.asked_at));
+        let longest = back_off_max(first, self.retry_interval, attempt.rejections);
         let wait = self.chance.random_range(longest / 8..=longest);
         self.attempts.set_alarm(place, now + wait);
     }
