@@ -337,6 +337,16 @@ mod tests {
     }
 
     #[test]
+    fn curves_need_four_rounds_even_if_other_cells_have_more() {
+        let at = |round, per_s: f64| {
+            cell_of("raft", round, per_s).offered(per_s).named(format!("a/load=open:{per_s}"))
+        };
+        let mut cells = Vec::from_iter((1..=4).flat_map(|round| [at(round, 1e3), at(round, 2e3)]));
+        cells.push(cell_of("raft", 5, 9e3));
+        assert_has(&book(&["chart rates"]).with("rates", &cells, &[]).text(), &["rates-load.svg"]);
+    }
+
+    #[test]
     fn an_answer_names_the_ratio_of_each_system_to_the_floor() {
         let root = book(&["answer floor saturated"]);
         let text = root.text();

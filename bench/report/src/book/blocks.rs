@@ -222,7 +222,7 @@ impl Document<'_> {
             ["ratio-matrix", base] => captioned(Matrix::of(cells).ratios(base)?),
             ["fault-grid", figure] => {
                 let quantity = grid::quantity(figure)?;
-                (fault_grid::layout(cells, &quantity)?, grid::figures(&quantity))
+                (fault_grid::layout(cells, &quantity)?, grid::figures(&quantity, cells))
             }
             ["site-grid"] => medians(sites::side_by_side(&Sited::all(cells)).ok_or(NO_SITES)?),
             ["groups"] => (

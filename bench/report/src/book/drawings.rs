@@ -7,9 +7,9 @@ use std::{
 };
 
 use super::{BookError, CHARTS, Mode, Stale};
-use crate::analysis::objective::Objective;
+use crate::analysis::{bases, objective::Objective};
 use crate::format::{files, latencies::Latencies, origin::Origin, run_dir::file_name, study::STUDIES};
-use crate::tables::{ratio_table, summary};
+use crate::tables::ratio_table;
 use crate::{
     Run, RunError,
     charts::{self, sheet::Sheet},
@@ -34,7 +34,7 @@ pub(super) const KINDS: [(&str, &str); 15] = [
     ("scatter", "errors of the predictions"),
 ];
 /// Fewest rounds behind each point of a published curve of latency.
-const CURVE_ROUNDS_MIN: u32 = 4;
+const CURVE_ROUNDS_MIN: usize = 4;
 /// Name of a chart in the list of stale blocks.
 const CHART: &str = "chart";
 
@@ -96,8 +96,9 @@ fn chart_paths(results: &Path) -> impl Iterator<Item = PathBuf> {
 
 /// Whether a run has measured common rates, in enough rounds to publish their curves.
 fn has_curves(run: &Run) -> bool {
-    run.cells.iter().any(|cell| cell.round >= CURVE_ROUNDS_MIN)
-        && summary::repeated_rate(&run.cells).is_some()
+    let common = bases::common_rate(&run.cells);
+    let rounds = run.cells.iter().filter(|cell| Some(&cell.cell[..]) == common).map(|cell| cell.round);
+    BTreeSet::from_iter(rounds).len() >= CURVE_ROUNDS_MIN
 }
 
 pub(super) fn has_faults(run: &Run) -> bool {

@@ -45,7 +45,7 @@ pub(super) fn layout(cells: &[Cell], parameter: &str, figure: &str) -> Result<(L
         });
     }
     let table = table.failures(|(_, own)| own.values().map(|it| it.failed()).sum()).layout(String::new());
-    Ok((table, figures(&quantity)))
+    Ok((table, figures(&quantity, cells)))
 }
 
 /// The metric that a block names.
@@ -55,8 +55,10 @@ pub(super) fn quantity(name: &str) -> Result<Quantity, String> {
 }
 
 /// What the caption says about a table of this metric.
-pub(super) fn figures(quantity: &Quantity) -> Figures {
-    let heading = Some(on_one_line(quantity.metric().heading)).filter(|it| !it.is_empty());
+pub(super) fn figures(quantity: &Quantity, cells: &[Cell]) -> Figures {
+    // The headings of the effects of faults are no nouns.
+    let has_faults = cells.iter().any(|cell| !cell.faults.is_empty());
+    let heading = Some(on_one_line(quantity.metric().heading)).filter(|it| !it.is_empty() && !has_faults);
     let name = heading.unwrap_or_else(|| format!("value of `{}`", quantity.typed()));
     Figures::Named { name, statistic: quantity.statistic() }
 }

@@ -54,7 +54,7 @@ impl<'a> Matrix<'a> {
     pub(super) fn values(&self, metric: &str) -> Result<(Layout, Figures), String> {
         let quantity = grid::quantity(metric)?;
         let layout = self.layout(|line| line.marked(bare(&quantity, &line.rounds)));
-        Ok((layout, grid::figures(&quantity)))
+        Ok((layout, grid::figures(&quantity, self.cells)))
     }
 
     /// The throughputs relative to `base`, whose own column has its throughput.

@@ -38,12 +38,19 @@ impl HeatMap {
         let left = 2 * MARGIN + self.rows.iter().map(|(name, _)| sheet.width_of(name)).max().unwrap_or(0);
         let width = (sheet.width - MARGIN - left) / self.columns.len().max(1) as i32;
         let (title, key) = (sheet.fold(&self.title, text_width), sheet.fold(&self.key, text_width));
-        let top = 3 * MARGIN + line * (title.len() as i32 + 1);
+        let top = 2 * MARGIN + line * (title.len() as i32 + 2);
         let bottom = top + TILE_HEIGHT * self.rows.len() as i32;
         sheet.draw(bottom + 2 * MARGIN + line * key.len() as i32, |canvas| {
             canvas.title(&title, (MARGIN, MARGIN));
             for (name, column) in self.columns.iter().zip(0..) {
-                canvas.aligned(name, (left + width * column + width / 2, top - line), Anchor::Middle);
+                let x = left + width * column + width / 2;
+                // A name that is too wide is broken after its first dash.
+                let end = name.find('-').filter(|_| sheet.width_of(name) > width).map_or(0, |dash| dash + 1);
+                for (part, lines) in
+                    [(&name[..end], 2), (&name[end..], 1)].into_iter().filter(|it| !it.0.is_empty())
+                {
+                    canvas.aligned(part, (x, top - lines * line), Anchor::Middle);
+                }
             }
             for ((name, tiles), row) in self.rows.iter().zip(0..) {
                 let y = top + TILE_HEIGHT * row;

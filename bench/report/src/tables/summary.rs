@@ -11,7 +11,7 @@ use crate::analysis::{
 use crate::format::numbers::ratio;
 
 /// The cell whose rate the systems share, if every round has measured it. A search climbs through the low rates in its first round only.
-pub(crate) fn repeated_rate(cells: &[Cell]) -> Option<&str> {
+fn repeated_rate(cells: &[Cell]) -> Option<&str> {
     let is_in_round = |name: &str, round| cells.iter().any(|cell| cell.cell == name && cell.round == round);
     common_rate(cells).filter(|name| cells.iter().all(|cell| is_in_round(name, cell.round)))
 }
