@@ -4,9 +4,11 @@
 
 use std::{collections::BTreeSet, fmt::Debug, fs, ops::RangeBounds, path::PathBuf};
 
-use qlab_report::{Cell, Reason, Run, Validity, Verdict, internal::Disturbance, run_dir::run_dirs};
+use qlab_report::{
+    Campaign, Cell, Reason, Run, Study, Validity, Verdict, internal::Disturbance, run_dir::run_dirs,
+};
 
-use crate::in_repository;
+use crate::{entries, in_repository};
 
 struct Page(String);
 
@@ -131,7 +133,10 @@ fn the_front_page() {
     assert!(page.0.lines().filter(|line| line.starts_with('|')).all(|line| !line.contains("<br>")));
     let headline = run_of("headline").manifest;
     within(..=45.0, [headline.finished.duration_since(headline.started).as_secs_f64() / 60.0]);
-    within(300e3.., [Page::read("simulations").figures(&[], "simulations").iter().sum()]);
+    within(
+        260e3..261e3,
+        [Page::read("simulations").section("# Do the").figures(&[], "simulations").iter().sum()],
+    );
     within(190.0..220.0, [Page::read("mutants").entries(&[], "mutant").len() as f64]);
 }
 
@@ -495,11 +500,11 @@ fn prediction() {
     assert_eq!(["fixed", "drawn"].map(median_error), [9.0, 12.0]);
     within(..=0.0, page.figures(&["pairs 30 % apart: in the wrong order"], "found percent"));
     assert_eq!(page.entries(&["NO"], "set"), ["drawn"; 3]);
-    let errors = page.entries(&[], "error percent");
-    assert!(errors.iter().filter(|it| it.starts_with('-')).count() < errors.len() / 2);
-    let tails = Vec::from_iter(
-        page.entries(&[], "p99 error percent").into_iter().filter_map(|it| it.parse::<f64>().ok()),
-    );
+    let cases =
+        Study::read(&entries(&in_repository("results/studies/prediction-cases"))[0]).unwrap().findings.rows;
+    let all = |key: &str| Vec::from_iter(cases.iter().filter_map(|case| case[key].as_f64()));
+    let (errors, tails) = (all("error_percent"), all("p99_error_percent"));
+    assert!(errors.iter().filter(|it| **it < 0.0).count() < errors.len() / 2);
     assert_eq!((tails.iter().filter(|it| **it < -90.0).count(), tails.len()), (4, 53));
 }
 
@@ -518,7 +523,12 @@ fn clocks() {
 
 #[test]
 fn simulations() {
-    within(..=0.0, Page::read("simulations").figures(&[], "invariants broken"));
+    within(..=0.0, Page::read("simulations").section("# Do the").figures(&[], "invariants broken"));
+    let campaigns = Campaign::read_all(&in_repository("results")).unwrap();
+    let failures = campaigns
+        .iter()
+        .flat_map(|it| it.failures.iter().map(|own| (&it.system[..], own.seed, &own.law[..])));
+    assert_eq!(Vec::from_iter(failures), [("raft-stack", 100_015, "bounded retries")]);
     let seeds = fs::read_to_string(in_repository("protocols/node/tests/mutant-seeds.txt")).unwrap();
     let list = Page::read("mutants");
     let found = list.entries(&[], "mutant");
