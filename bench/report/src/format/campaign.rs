@@ -107,7 +107,8 @@ impl Campaign {
             (utc::is_compact(&self.began), "began is not a time like 20261122T120902Z"),
             (self.seed_from < self.seed_to, "seed_from is not below seed_to"),
             (self.worlds <= self.seed_to.saturating_sub(self.seed_from), "more simulations than seeds"),
-            (self.messages <= self.events, "more messages than events"),
+            // In the whole stack, one datagram can carry many messages.
+            (self.messages <= self.events || self.is_of_stack(), "more messages than events"),
             (
                 self.failures.iter().all(|failure| (self.seed_from..self.seed_to).contains(&failure.seed)),
                 "a failure has a seed outside seed_from to seed_to",
@@ -193,6 +194,14 @@ mod tests {
         let written = write();
         assert!(taken.is_symlink());
         assert_ne!(written.unwrap(), taken);
+    }
+
+    #[test]
+    fn only_the_whole_stack_can_have_more_messages_than_events() {
+        let problems = |system| {
+            Campaign { messages: 9, events: 8, ..campaign(system, "20261122T120902Z") }.problems().len()
+        };
+        assert_eq!([problems("raft"), problems("raft-stack")], [1, 0]);
     }
 
     #[test]
