@@ -6,9 +6,9 @@ RUN /source/scripts/release.sh /dist && mkdir /unpacked && tar --extract --file 
 
 FROM debian:bookworm-slim
 COPY --from=build /unpacked /usr/local
-RUN useradd --uid 10001 qlab && install --directory --owner qlab /work
+RUN useradd --uid 10001 qlab && install --directory --owner qlab /data
 USER 10001
-WORKDIR /work
+WORKDIR /data
 # The journals are written below this folder, so it should be a volume on a real disk.
-VOLUME /work
+VOLUME /data
 ENTRYPOINT ["qlab"]
