@@ -112,6 +112,7 @@ impl Jolteon {
     }
 
     /// Whether this replica joins a peer's vouch. A vouch lets a request expire, and a replica renews only so many.
+    /// If the mempool outgrows that number after an echo, the request may expire, and its client sends it again.
     fn must_echo(&mut self, now: Time, digest: &Digest) -> bool {
         let interval = self.config.status_interval;
         self.config.leader == Leader::Rotating

@@ -12,6 +12,7 @@
 //! From a wait of one status interval on, the replicas get requests in very different orders. One with few
 //! requests then vouches at once and proposes only confirmed ones, like a wary replica: see `mempool`. A faulty
 //! client can cause all this. A round then costs the wait, and two message delays for the vouch and its echoes.
+//! Nobody echoes for a retry or from a large mempool, and the periodic vouches take up to two status intervals.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +21,7 @@ use qlab_bft::request::{ClientRequest, REQUESTS_MAX, Requests};
 use qlab_kernel::fields::ShortList;
 use qlab_kernel::{Effects, Event, NodeId, Time, wire};
 use qlab_keys::Digest;
+use qlab_parts::internal::time_on_slow_link;
 
 use crate::Jolteon;
 use crate::block::Block;
@@ -35,12 +37,10 @@ const DECAY_DIVISOR: u32 = 16;
 /// No request is late while only confirmed ones are proposed. So that lasts until the wait is this part of a
 /// status interval.
 const CALM_DIVISOR: u32 = 8;
-/// The time of a byte at 100 Mbit/s.
-const BYTE_NS: u64 = 80;
 
 /// What so many bytes take on a slow link, up to half a round timeout.
 pub(crate) fn transfer_time(bytes: usize, config: &Config) -> Duration {
-    Duration::from_nanos(BYTE_NS * bytes as u64).min(config.round_timeout / 2)
+    time_on_slow_link(bytes).min(config.round_timeout / 2)
 }
 
 /// How late the requests of outlines have been.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use qlab_parts::internal::time_on_slow_link;
+
 /// How often the first back-off is doubled, at most. The limit set by the retry interval usually applies first.
 const DOUBLINGS_MAX: u32 = 16;
 /// The longest back-off, in multiples of the retry interval. A back-off shorter than a round trip does not end a conflict between
@@ -11,17 +13,14 @@ const BACK_OFF_RETRIES_MAX: u32 = 64;
 /// How often the retry interval of an attempt is doubled, at most. If replicas answer more slowly than questions are repeated,
 /// the repetitions are what keeps them busy, so the interval must be able to grow beyond any delay that load causes.
 const REPEATS_DOUBLED_MAX: u32 = 5;
-/// The time of a byte at 100 Mbit/s.
-const BYTE_NS: u64 = 80;
 /// A rival's attempt is taken to last at most so many times the phase that it has just defeated.
 const LOST_PHASES_MAX: u32 = 4;
 
 /// The limit of the first back-off. It must cover a rival's attempt, or each proposer loses several attempts until the doublings have
 /// reached that length. The promises and accepts of an attempt carry `attempt_bytes`, which takes long on a slow link. On a fast one, the
-/// `lost` phase was short. Safety depends on no back-off, and progress only on their growth.
+/// `lost` phase was short, unless it waited for a disk or a timeout. Safety depends on no back-off, and progress only on their growth.
 pub(crate) fn first_back_off(usual: Duration, attempt_bytes: usize, lost: Duration) -> Duration {
-    let transfer = Duration::from_nanos(BYTE_NS * attempt_bytes as u64);
-    usual.max(transfer.min(LOST_PHASES_MAX * lost))
+    usual.max(time_on_slow_link(attempt_bytes).min(LOST_PHASES_MAX * lost))
 }
 
 /// The longest time that a proposer waits after `rejections` rejections in a row, if it waits up to `first` after the first one.

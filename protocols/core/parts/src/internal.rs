@@ -4,6 +4,7 @@ mod bulk_window;
 mod copies;
 mod prefetch;
 mod rounds;
+mod slow_link;
 mod stream_window;
 
 pub use bulk_window::BulkWindow;
@@ -12,4 +13,5 @@ pub use copies::{LogMemory, Scratch, ShortKey, detached, keep};
 pub use hashbrown::{HashMap, HashSet};
 pub use prefetch::{AHEAD, Group, next_group, prefetch, prefetch_value};
 pub use rounds::Rounds;
+pub use slow_link::time_on_slow_link;
 pub use stream_window::StreamWindow;

@@ -14,7 +14,8 @@ pub struct Config {
     #[serde(rename = "retry_interval_ms", deserialize_with = "millis")]
     pub retry_interval: Duration,
     /// After a rejection, a proposer waits for a random time up to this. The limit doubles with each further rejection, up to 64
-    /// times `retry_interval`. A read waits as long for answers that settle it, once a quorum has answered.
+    /// times `retry_interval`. A read waits as long for answers that settle it, once a quorum has answered. The first limit is higher
+    /// for a state that takes longer than this to send.
     #[serde(skip)]
     pub back_off: Duration,
     /// Limits of each replica.

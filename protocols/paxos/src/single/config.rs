@@ -27,7 +27,7 @@ pub struct Config {
     #[serde(rename = "retry_interval_ms", deserialize_with = "millis")]
     pub retry_interval: Duration,
     /// After a rejection, a proposer waits for a random time up to this. The limit doubles with each further rejection, up to 64
-    /// times `retry_interval`.
+    /// times `retry_interval`. The first limit is higher for a value that takes longer than this to send.
     #[serde(rename = "back_off_us", deserialize_with = "micros")]
     pub back_off: Duration,
     /// Longest time that a decision waits before it is sent to the other replicas, together with others.
