@@ -31,8 +31,8 @@ fn on_rotation(point: &Point) -> Option<String> {
 }
 
 fn on_timeouts(point: &Point) -> Option<String> {
-    let (placement, given) = (point.placement.as_ref().filter(|_| point.is_service())?, point.own_switches());
-    let options = placement.options(point.system).into_iter().filter(|(name, _)| !given.contains_key(name));
+    let placement = point.placement.as_ref().filter(|_| point.is_service())?;
+    let options = point.options_of_sites().into_iter();
     let options = String::from_iter(options.map(|(name, value)| match value.as_table() {
         Some(table) => {
             String::from_iter(table.iter().map(|(inner, value)| format!(", {name}.{inner}={value}")))

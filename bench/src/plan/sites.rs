@@ -424,6 +424,11 @@ mod tests {
             let far = options(&format!("system = '{system}'\nsites = 'virginia+ireland'"));
             assert_eq!(far["limits"]["commands_max"].as_integer(), Some(1 << 18));
         }
+        let abd = |limit| options(&format!("system = 'abd'\nsites = 'virginia+ireland'\nabd.limits.{limit}"));
+        assert_eq!(abd("commands_max = 7")["limits"]["commands_max"].as_integer(), Some(7));
+        let other = abd("store_bytes_max = 7000000");
+        assert_eq!(other["limits"]["store_bytes_max"].as_integer(), Some(7_000_000));
+        assert_eq!(other["limits"]["commands_max"].as_integer(), Some(1 << 18));
     }
 
     #[test]

@@ -93,16 +93,34 @@ impl Point {
 
     /// The options of the protocol. Those of the plan replace those that suit the distances between sites.
     pub fn options(&self) -> toml::Table {
-        let of_sites = || self.placement.as_ref().map(|placement| placement.options(self.system));
         match &self.subject {
-            Subject::Service => of_sites().into_iter().flatten().chain(self.own_switches()).collect(),
-            Subject::Gossip(setup) => {
-                let given = self.own_switches();
-                let of_sites = of_sites().into_iter().flatten().filter(|(name, _)| !given.contains_key(name));
-                setup.options().into_iter().chain(of_sites).collect()
+            Subject::Service => {
+                let mut options = self.own_switches();
+                for (name, value) in self.options_of_sites() {
+                    match (options.get_mut(&name), value) {
+                        (Some(toml::Value::Table(given)), toml::Value::Table(rest)) => given.extend(rest),
+                        (_, value) => drop(options.insert(name, value)),
+                    }
+                }
+                options
             }
+            Subject::Gossip(setup) => setup.options().into_iter().chain(self.options_of_sites()).collect(),
             Subject::Clocks(setup) => setup.options(),
         }
+    }
+
+    /// The options that suit the distances between sites, without those that the plan sets.
+    pub(super) fn options_of_sites(&self) -> toml::Table {
+        let Some(placement) = &self.placement else { return toml::Table::new() };
+        let (mut options, given) = (placement.options(self.system), self.own_switches());
+        options.retain(|name, value| match (given.get(name), value) {
+            (Some(toml::Value::Table(given)), toml::Value::Table(table)) => {
+                table.retain(|inner, _| !given.contains_key(inner));
+                true
+            }
+            (given, _) => given.is_none(),
+        });
+        options
     }
 
     /// `systems` are all that its cell measures.
