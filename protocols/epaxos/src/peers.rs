@@ -24,6 +24,8 @@ pub(crate) struct Peer {
     /// The same at the end of the last tick. Newer commits are probably still on their way to this replica.
     pub(crate) overdue: Prefix,
     pub(crate) discarded: Prefix,
+    /// Whether a message of it has arrived since this replica started.
+    has_sent: bool,
     /// Ticks since its last step, apart from those of reads.
     silent_ticks: u64,
     /// Ticks since it was last connected.
@@ -52,6 +54,11 @@ impl Peers {
 
     fn get_mut(&mut self, node: NodeId) -> &mut Peer {
         self.0.iter_mut().find(|peer| peer.node == node).expect("the replica is a peer")
+    }
+
+    /// Returns whether this is the first message of the peer since this replica started.
+    pub(crate) fn on_message(&mut self, from: NodeId) -> bool {
+        !std::mem::replace(&mut self.get_mut(from).has_sent, true)
     }
 
     /// A report may wait behind other steps, so these count too. Reads do not: they continue while the peer's disk is stalled.

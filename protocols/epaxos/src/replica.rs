@@ -90,6 +90,9 @@ impl Protocol for EPaxos {
         self.now = now;
         match input {
             Input::Message { from, message } if self.seat.peers().contains(from) => {
+                if self.peers.on_message(from) {
+                    self.repeat_recoveries_to(from, effects);
+                }
                 for step in message.steps {
                     self.peers.on_step(from, &step);
                     self.catch_up.iter_mut().for_each(|catch_up| catch_up.on_step(from, &step));

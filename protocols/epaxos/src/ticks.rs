@@ -10,6 +10,9 @@
 //!
 //! A question is repeated only to the peers for which [`qlab_kernel::path`] allows it, which it does after a
 //! bounded time on every working connection.
+//!
+//! A restarted replica begins its recoveries before it has a connection, so their first questions are lost. All later writes may depend on
+//! these instances. So it repeats their questions to a peer at that peer's first message. To the peer, this equals any other retry.
 
 use std::collections::BTreeMap;
 
@@ -114,6 +117,21 @@ impl EPaxos {
             if !peers.is_empty() {
                 self.ask(id, peers);
             }
+        }
+    }
+
+    /// Repeats the questions of recoveries that this peer has not answered, without waiting for a tick.
+    pub(crate) fn repeat_recoveries_to(&mut self, peer: NodeId, effects: &Effects) {
+        let mut open = Vec::new();
+        for (id, attempt) in &mut self.attempts {
+            let silent = NodeSet::from_iter([peer]).difference(attempt.answered);
+            let is_recovery = self.instances.held(*id).promised != Ballot::FIRST;
+            if is_recovery && !attempt.asked.repeat(self.now, silent, effects).is_empty() {
+                open.push((*id, silent));
+            }
+        }
+        for (id, silent) in open {
+            self.ask(id, silent);
         }
     }
 

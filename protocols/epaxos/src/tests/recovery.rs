@@ -121,3 +121,17 @@ fn a_skipped_write_is_not_proposed_again() {
     recover_among(&mut net, 1, first_of(0), ALL);
     assert_eq!((net.value(0, "a"), net.value(0, "b"), net.answers.len()), ("", "0", 2));
 }
+
+#[test]
+fn a_restarted_replica_repeats_its_lost_questions_at_the_first_message_of_a_peer() {
+    let mut net = Net::new(3);
+    net.append(0, "k");
+    net.settle(ALL);
+    net.restart(0);
+    net.give(0, qlab_kernel::Input::Timeout);
+    net.flying.clear();
+    // The quorum of this write has the restarted replica, so the write depends on all that it had reserved.
+    net.append(1, "j");
+    net.settle(&[0, 1]);
+    assert_eq!(net.value(1, "j"), "1");
+}
