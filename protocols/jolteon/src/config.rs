@@ -101,8 +101,9 @@ impl Default for Config {
             retained_log_bytes: 64 << 20,
             snapshot_chunk_bytes: SNAPSHOT_CHUNK_BYTES,
             fetched_bytes: BATCH_BYTES_MAX / 2,
-            // More than a load has outstanding. Full pools would hold different requests.
-            client_bytes_max: 20 << 20,
+            // A load has at most 65,536 requests with 16 MiB of values outstanding, and each adds a header and its MACs.
+            // Full pools would hold different requests.
+            client_bytes_max: 32 << 20,
             signed_checkpoints_max: 128,
             relays_max: 256,
             outlines_max: 16,

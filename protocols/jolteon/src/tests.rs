@@ -9,7 +9,8 @@ use qlab_bft::quorum::Quorum;
 use qlab_driver::cluster::Cluster;
 use qlab_kernel::limits::FRAME_BYTES_MAX;
 use qlab_kernel::{
-    Batch, Event, Input, NodeId, NodeSet, Protocol, Refusal, Request, Sequence, SessionId, Ticket, Wire,
+    Batch, Command, Event, Input, NodeId, NodeSet, Protocol, Refusal, Request, Sequence, SessionId, Ticket,
+    Wire,
 };
 use qlab_keys::{Authentication, Keyring, MAC_BYTES, Signature};
 use qlab_parts::Configuration;
@@ -398,6 +399,19 @@ fn a_client_beyond_its_share_is_refused_and_another_is_not() {
     let mut world = World::new(4, Config { client_bytes_max: 1, ..Config::default() });
     [0, 0, 1].into_iter().for_each(|client| world.send(client, &[]));
     assert_eq!(world.cluster.members[1].refusals, [Refusal::Busy]);
+}
+
+#[test]
+fn the_default_share_holds_the_backlog_of_an_open_loop() {
+    let mut world = World::new(4, Config::default());
+    let prover = world.config.keys.prover(0, Authentication::Macs);
+    let put = Command::Put { key: &[0; 24], value: &[0; 256] }.to_bytes();
+    let member = &mut world.cluster.members[2];
+    for sequence in 1..=65_536 {
+        let request = Request::Write(Batch::of(SessionId::owned(0, 1), Sequence(sequence), &[&put]));
+        member.give(Input::Request { ticket: Ticket(1), proof: prover.prove(&request), request });
+    }
+    assert_eq!(member.refusals.len(), 0);
 }
 
 #[test]
