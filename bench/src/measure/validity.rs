@@ -7,9 +7,10 @@
 //! In turns, a busy or drifting machine meets all rows alike, and widens the intervals of their ratios. There, a row is steady unless it
 //! falls behind an open loop in most turns, or a continuous window contradicts its turns. Late requests and silences of disturbed cycles stay in its figures, and give it no mark.
 
+mod silence;
+
 use std::time::Duration;
 
-use qlab_loadgen::internal::Silence;
 use qlab_loadgen::recorder::{Recorder, Slice};
 use qlab_report::capacity::GOODPUT_MIN;
 use qlab_report::internal::{Turn, noise_share};
@@ -43,14 +44,6 @@ const GROWTH_MAX: f64 = 2.0;
 const GROWTH_NS_MIN: u64 = 20_000_000;
 /// Largest error of the host machines' clocks, as a share of the median response or of another time that they measured.
 const CLOCK_ERROR_MAX: f64 = 0.1;
-/// A time without answers below this is no reason for doubt.
-const SILENCE_NS_MAX: u64 = 100_000_000;
-/// Nor is one below this multiple of the mean time between answers: of Poisson arrivals, one gap in 10¹³ is that long.
-const SILENCE_GAPS_MAX: u64 = 30;
-/// In a saturating turn, the first response may take so many times the median response time.
-const FIRST_RESPONSE_MEDIANS: u64 = 2;
-/// A silence that lasts this long into a turn has begun with it, whatever the rounding of its ends.
-const TURN_START_NS: u64 = 2_000_000;
 /// Mean number of concurrent values of a key above which a remark explains them.
 const SIBLINGS_MAX: f64 = 2.0;
 /// Longest delay of a fault that is no reason for doubt.
@@ -88,12 +81,8 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
     let generator_share = outcome.busiest_cpu_ns as f64 / facts.measured.window.length.as_nanos() as f64;
     let answered = samples(total.answered, outcome.counters.operations_per_request());
     let verdict = facts.measured.judgement.verdict;
-    let is_silent = silence(facts.measured, !facts.is_open_loop)
-        .is_some_and(|it| Duration::from_nanos(it.len_ns()) > facts.round_trip && !facts.begins_turn(&it));
-    let turns = || facts.measured.window.counted_turns();
-    let is_noisy = !facts.is_searched && turns().any(|turn| turn.noise.is_some());
-    let stalls_by_itself =
-        !is_noisy || turns().any(|turn| turn.noise.is_none() && turn.max_ns >= Some(SILENCE_NS_MAX));
+    let is_noisy =
+        !facts.is_searched && facts.measured.window.counted_turns().any(|turn| turn.noise.is_some());
     let doubts = [
         (
             generator_share > GENERATOR_CPU_SHARE_MAX && (!facts.is_open_loop || facts.lags()),
@@ -113,7 +102,7 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
         (clock_error(facts.measured).is_some() || has_vague_clocks(facts.measured), Reason::Clock),
         (facts.faults.iter().any(is_missed), Reason::FaultMissed),
         (matches!(verdict, Verdict::Unknown | Verdict::Unchecked), Reason::Unchecked),
-        (is_silent && stalls_by_itself && facts.has_waiting_clients(), Reason::Silence),
+        (silence::is_doubt(facts, is_noisy), Reason::Silence),
         (outcome.stopped, Reason::Stopped),
         (outcome.handed_over_ns.is_some_and(|at_ns| at_ns < window.end_ns), Reason::JudgeBusy),
         (falls_behind(facts.measured), Reason::FallsBehind),
@@ -153,21 +142,7 @@ fn has_vague_clocks(measured: &Measurement) -> bool {
 
 /// Figures for the reasons that no column of a row explains.
 pub fn remarks(cell: &Cell, measured: &Measurement) -> Vec<String> {
-    let silence = silence(measured, cell.is_closed_loop())
-        .filter(|_| cell.reasons.contains(&Reason::Silence))
-        .map(|silence| {
-            let silence_ns = silence.len_ns();
-            let slowest = measured
-                .window
-                .used
-                .iter()
-                .filter_map(|used| used.slowest_write_ns)
-                .max()
-                .unwrap_or_default();
-            let disk = format!("; one journal commit took {:.0} ms", slowest as f64 / 1e6);
-            let disk = if slowest > silence_ns / 2 { &disk } else { "" };
-            format!("no operation was answered for {:.0} ms{disk}", silence_ns as f64 / 1e6)
-        });
+    let silence = silence::remark(cell, measured);
     let clock = clock_error(measured).map(|error_ns| {
         let error = nanoseconds(error_ns as f64);
         format!("the clocks of the load generators are known to within {error}: the verdict ignores the order of operations that are closer")
@@ -188,28 +163,6 @@ fn clock_error(measured: &Measurement) -> Option<u64> {
     let response = measured.outcome.recorder.total().response;
     let median_ns = response.value_at_quantile(0.5) as f64;
     measured.clock_error_ns.filter(|error_ns| *error_ns as f64 > CLOCK_ERROR_MAX * median_ns)
-}
-
-/// The longest time without an answer before the first fault, if it is a reason for doubt.
-fn silence(measured: &Measurement, is_closed: bool) -> Option<Silence> {
-    let (recorder, strikes) = (&measured.outcome.recorder, &measured.strikes);
-    let window = recorder.window();
-    let end_ns =
-        strikes.iter().filter_map(|strike| strike.at_ns).min().unwrap_or(window.end_ns).min(window.end_ns);
-    let end_ns = end_ns - measured.window.counted_turns().map(|turn| turn.deferred_ns).sum::<u64>();
-    let answers = recorder.answers().count(window.start_ns, end_ns);
-    let offered: u64 = undisturbed(measured).iter().map(|slice| slice.offered).sum();
-    // With fewer than `SILENCE_GAPS_MAX` answers, no silence can be that many mean gaps long.
-    let is_unresponsive = answers == 0 || answers < SILENCE_GAPS_MAX && offered >= SAMPLES_MIN;
-    let gaps_ns = if is_unresponsive { 0 } else { SILENCE_GAPS_MAX * (end_ns - window.start_ns) / answers };
-    // In a closed loop, one group may work on a long queue at once, and one that stands still soon stops all.
-    let silence = if is_closed {
-        Silence { time_ns: recorder.answers().longest_silence(window.start_ns, end_ns), group: None }
-    } else {
-        recorder.longest_silence(window.start_ns, end_ns)
-    };
-    let gaps_ns = (gaps_ns as f64 / recorder.share_of(&silence)) as u64;
-    Some(silence).filter(|it| it.len_ns() >= SILENCE_NS_MAX.max(gaps_ns))
 }
 
 /// The slices before the first fault.
@@ -248,28 +201,6 @@ impl Facts<'_> {
         self.has_small_buffers
             && self.faults.is_empty()
             && self.measured.interference.dropped_datagrams > Some(0)
-    }
-
-    /// Whether a silence is the wait for the first response of a saturating turn. Such a turn begins with a deep queue at once, and the
-    /// system may complete it as one batch.
-    fn begins_turn(&self, silence: &Silence) -> bool {
-        let median_ns = self.recorder().total().response.value_at_quantile(0.5);
-        if !self.saturates || silence.len_ns() > FIRST_RESPONSE_MEDIANS * median_ns {
-            return false;
-        }
-        let mut start_ns = self.recorder().window().start_ns;
-        for turn in self.measured.window.counted_turns() {
-            if (silence.time_ns.start..silence.time_ns.end).contains(&(start_ns + TURN_START_NS)) {
-                return true;
-            }
-            start_ns += turn.length_ns - turn.deferred_ns;
-        }
-        false
-    }
-
-    /// Whether a silence can be the system's. In an open loop, none is unless an operation has waited that long.
-    fn has_waiting_clients(&self) -> bool {
-        !self.is_open_loop || self.recorder().total().response.max() >= SILENCE_NS_MAX
     }
 
     /// Whether the generator has not kept up with its schedule.
@@ -350,6 +281,7 @@ mod tests {
     use qlab_loadgen::window::Window;
     use qlab_report::Freshness;
 
+    use super::silence::SILENCE_NS_MAX;
     use super::*;
     use crate::measure::effects::{Loop, effects};
     use crate::measure::nemesis::Strike;
