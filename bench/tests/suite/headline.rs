@@ -1,4 +1,4 @@
-//! `compare` and `trend` on the three headline runs of commit 5625f9f5. Between them, the machine's speed changed by half.
+//! `compare` and `trend` on three headline runs of commit 5625f9f5. Between them, the machine's speed changed by half.
 
 use std::path::PathBuf;
 
@@ -10,13 +10,9 @@ use crate::{End, entries, in_repository, printed_in, qlab_in, shell, temp_dir};
 
 const LINES_MAX: usize = 30;
 
-/// The published run, and its two repeats.
+/// A run, and its two repeats. The samples lack the histograms and the slices.
 fn runs() -> [PathBuf; 3] {
-    let plans = ["results/runs/headline", "results/repeats/runs/headline"];
-    let machines = plans.into_iter().flat_map(|plan| entries(&in_repository(plan)));
-    let mut runs = Vec::from_iter(machines.flat_map(|machine| entries(&machine)));
-    runs.retain(|run| run.to_string_lossy().contains("-5625f9f5-"));
-    runs.try_into().expect("when other runs are published, these move to the samples")
+    entries(&in_repository("bench/tests/samples/headline")).try_into().unwrap()
 }
 
 #[test]
