@@ -13,6 +13,7 @@
 //! | `grid PLAN PARAMETER FIGURE`, `sweep PLAN` | a figure for each value of a parameter; a chart of the first parameter |
 //! | `matrix PLAN FIGURE` | a figure for each cell and system; the cells have the order of `in` |
 //! | `ratio-matrix PLAN SYSTEM`, `heat-map PLAN SYSTEM` | the same for throughput relative to SYSTEM, as a table and as a chart |
+//! | `matrix PLAN FIGURE without SYSTEM`, `ratio-matrix PLAN SYSTEM without SYSTEM` | those tables without one column |
 //! | `groups PLAN` | the gain and the price of each number of groups |
 //! | `drift PLAN`, `course PLAN` | the first tenth of the window beside the last; charts of throughput, latency and memory over time |
 //! | `sites PLAN`, `site-means PLAN` | latencies of clients that are at several sites at once; their means |
@@ -219,7 +220,11 @@ impl Document<'_> {
             }
             ["grid", parameter, figure] => grid::layout(cells, parameter, figure)?,
             ["matrix", figure] => Matrix::of(cells).values(figure)?,
+            ["matrix", figure, "without", system] => Matrix::of(cells).without(system)?.values(figure)?,
             ["ratio-matrix", base] => captioned(Matrix::of(cells).ratios(base)?),
+            ["ratio-matrix", base, "without", system] => {
+                captioned(Matrix::of(cells).without(system)?.ratios(base)?)
+            }
             ["fault-grid", figure] => {
                 let quantity = grid::quantity(figure)?;
                 (fault_grid::layout(cells, &quantity)?, grid::figures(&quantity, cells))

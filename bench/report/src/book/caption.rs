@@ -1,6 +1,6 @@
 //! The two sentences below a table: what its figures are, and which run they come from.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::analysis::capacity::{Capacity, capacities};
 use crate::analysis::{
@@ -91,14 +91,23 @@ pub(super) fn end(table: &Layout, cells: &[Cell]) -> String {
     format!("{sum}{mark}.")
 }
 
-/// Such as `4 rounds of 2 s in turns`.
+/// Such as `4 rounds of 2 s in turns`, or `4 to 12 rounds` if some rows end earlier.
 pub(super) fn rounds(cells: &[Cell]) -> String {
     let fixed = cells.iter().filter(|cell| Objective::of(cell).is_none());
     let Some(last) = fixed.max_by_key(|cell| cell.round).or(cells.iter().max_by_key(|cell| cell.round))
     else {
         return "no round".to_owned();
     };
-    let rounds = if last.round == 1 { "one round".to_owned() } else { format!("{} rounds", last.round) };
+    let mut rounds_of_rows = BTreeMap::new();
+    for cell in cells.iter().filter(|cell| Objective::of(cell).is_none()) {
+        let rounds = rounds_of_rows.entry((&cell.cell, &cell.system)).or_insert(0);
+        *rounds = cell.round.max(*rounds);
+    }
+    let rounds = match rounds_of_rows.into_values().min() {
+        Some(fewest) if fewest < last.round => format!("{fewest} to {} rounds", last.round),
+        _ if last.round == 1 => "one round".to_owned(),
+        _ => format!("{} rounds", last.round),
+    };
     let turns = if last.is_in_turns() { " in turns" } else { "" };
     let differs = |cell: &Cell| Objective::of(cell).is_none() && cell.measure_ms != last.measure_ms;
     if !last.is_service() {
@@ -186,6 +195,14 @@ mod tests {
         let control = |cell| Cell { expected: Some(Verdict::Violated), ..cell };
         assert!(source(&[cell(), control(violated)], "x").ends_with("all 2 verdicts are as expected."));
         assert!(source(&[control(cell())], "x").contains("**only 0 of 1 verdicts"));
+    }
+
+    #[test]
+    fn rows_with_different_numbers_of_rounds_give_a_range() {
+        let cells = [("raft", 1), ("raft", 2), ("abd", 1), ("abd", 2), ("abd", 3)]
+            .map(|(system, round)| Cell { system: system.into(), round, ..cell() });
+        assert!(rounds(&cells).starts_with("2 to 3 rounds"));
+        assert!(rounds(&cells[..4]).starts_with("2 rounds"));
     }
 
     #[test]

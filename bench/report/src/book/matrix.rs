@@ -50,6 +50,13 @@ impl<'a> Matrix<'a> {
         Self { cells, lines, names, systems }
     }
 
+    /// Leaves out a column. Its rows stay, because other systems may be compared through them.
+    pub(super) fn without(mut self, system: &str) -> Result<Self, String> {
+        let column = self.systems.iter().position(|it| *it == system);
+        self.systems.remove(column.ok_or_else(|| format!("the chosen cells have no system {system:?}"))?);
+        Ok(self)
+    }
+
     /// The value of a metric.
     pub(super) fn values(&self, metric: &str) -> Result<(Layout, Figures), String> {
         let quantity = grid::quantity(metric)?;
@@ -163,6 +170,13 @@ mod tests {
         assert_has(&root.text(), &["(results/book/charts/mixes-heat-map.svg)"]);
         let svg = std::fs::read_to_string(root.path("results/book/charts/mixes-heat-map.svg")).unwrap();
         assert_eq!([svg.matches("#D65F0E").count(), svg.matches("#EEEEEE").count()], [1, 3], "{svg}");
+    }
+
+    #[test]
+    fn a_block_can_leave_out_a_system() {
+        assert_has(&book(&["matrix mixes throughput without abd in usual"]).text(), &["| cell | raft |\n"]);
+        let error = book(&["matrix mixes throughput without pbft"]).refresh(Mode::Check).unwrap_err();
+        assert!(error.contains("no system \"pbft\""), "{error}");
     }
 
     #[test]
