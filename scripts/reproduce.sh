@@ -6,6 +6,7 @@ shopt -s nullglob
 # The arguments of qlab for each published run.
 published=(
     'run headline'
+    'run workloads'
     'run headline-faults'
     'run faults --cells processes,links-and-disks --warmup 1s'
     'run membership'
@@ -14,6 +15,7 @@ published=(
     'run regions --warmup 1s --measure 6s'
     'run conflicts'
     'run lost-region'
+    'run congestion'
     'run products-tuned'
     'run products-faults'
     'run single --cells one-client,64-clients,512-clients,4-connections'

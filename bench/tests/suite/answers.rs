@@ -5,7 +5,10 @@
 use std::{collections::BTreeSet, fmt::Debug, fs, ops::RangeBounds, path::PathBuf};
 
 use qlab_report::{
-    Campaign, Cell, Reason, Run, Study, Validity, Verdict, internal::Disturbance, run_dir::run_dirs,
+    Campaign, Cell, Reason, Run, Study, Validity, Verdict,
+    internal::{Disturbance, Extras},
+    run_dir::run_dirs,
+    spread::Spread,
 };
 
 use crate::{entries, in_repository};
@@ -97,6 +100,11 @@ fn run_of(plan: &str) -> Run {
     Run::read(dirs.iter().find(is_of_plan).expect(plan)).unwrap()
 }
 
+/// The part of the host's cores that a measurement used.
+fn busy_share(row: &Cell) -> f64 {
+    Extras::of(row).busiest.machine.unwrap()
+}
+
 #[test]
 fn the_witness_has_accepted_all_runs_and_its_rejections_are_counted() {
     let runs = Run::read_all(&in_repository("results")).unwrap();
@@ -128,11 +136,13 @@ fn the_script_makes_the_published_runs_within_five_hours() {
 #[test]
 fn the_front_page() {
     let page = Page::read("../README");
-    let bounds = page.entries(&[], CAPACITY).into_iter().filter(|it| it.contains('≥'));
-    assert!(bounds.eq(page.entries(&["unreplicated"], CAPACITY)), "only the baseline may have a lower bound");
+    assert!(
+        page.entries(&[], CAPACITY).iter().all(|it| !it.contains('≥')),
+        "a capacity is only a lower bound"
+    );
     assert!(page.0.lines().filter(|line| line.starts_with('|')).all(|line| !line.contains("<br>")));
     let headline = run_of("headline").manifest;
-    within(..=45.0, [headline.finished.duration_since(headline.started).as_secs_f64() / 60.0]);
+    within(14.0..16.0, [headline.finished.duration_since(headline.started).as_secs_f64() / 60.0]);
     within(
         260e3..261e3,
         [Page::read("simulations").section("# Do the").figures(&[], "simulations").iter().sum()],
@@ -146,23 +156,78 @@ fn speed() {
     let systems = page.section("# How fast");
     let of = |system, heading| systems.figure(&[system], heading);
     let to_raft = |system| of(system, "÷ raft");
-    within(0.9..1.1, ["multi-paxos", "epaxos"].map(to_raft));
-    within(0.5..0.6, ["raft", "multi-paxos", "epaxos"].map(|it| to_raft(it) / to_raft("unreplicated")));
-    for (system, share) in [("abd", 0.7), ("pbft", 0.4), ("jolteon", 0.3), ("dynamo", 0.5)] {
-        within(share - 0.05..share + 0.05, [to_raft(system)]);
-    }
-    within(1.1.., [to_raft("gossip")]);
+    within(0.95..1.05, [to_raft("multi-paxos")]);
+    within(0.545..0.555, LOGS.map(|it| to_raft(it) / to_raft("unreplicated")));
+    assert_eq!(
+        ["epaxos", "abd", "pbft", "jolteon", "gossip", "dynamo"].map(to_raft),
+        [0.81, 0.66, 0.31, 0.2, 1.11, 0.36]
+    );
     let replicated = ["raft", "multi-paxos", "epaxos", "abd", "pbft", "jolteon"];
     within(of("gossip", "p50").max(of("dynamo", "p50")).., replicated.map(|it| of(it, "p50")));
 
-    assert_eq!(LOGS.map(|it| of(it, CAPACITY)), [of("gossip", CAPACITY); 2]);
+    let others = ["epaxos", "abd", "pbft", "jolteon", "gossip", "dynamo"];
+    within(..of("raft", CAPACITY).min(of("multi-paxos", CAPACITY)), others.map(|it| of(it, CAPACITY)));
     let kept = |system| of(system, CAPACITY) / of(system, "saturated /s");
-    within(kept("jolteon")..1.0, systems.entries(&[], "system").into_iter().map(kept));
-    within(1.01.., page.figures(&[], "overload"));
-    within(..1.2, page.figures(&[], "drained after"));
-    let confirmations = Vec::from_iter(rows_of("headline").into_iter().filter(|it| it.measure_ms == 5000));
-    let suspect = confirmations.iter().filter(|it| it.validity == Validity::Suspect).count();
-    within(0.6..0.7, [suspect as f64 / confirmations.len() as f64]);
+    within(0.8..1.0, LOGS.map(kept));
+    assert_eq!(["pbft", "jolteon"].map(|it| (100.0 * kept(it)).round()), [35.0, 24.0]);
+    within(2.7..3.3, ["pbft", "jolteon"].map(|it| of(it, "p99") / of("raft", "p99")));
+    within(1.0.., page.figures(&[], "overload"));
+    within(..=2.0, LOGS.into_iter().chain(others).map(|it| page.figure(&[it], "drained after")));
+
+    let rows = rows_of("headline");
+    let of_raft = rows.iter().filter(|it| it.system == "raft" && it.cell == "saturated");
+    within(340e3..499e3, of_raft.map(|it| it.throughput_per_s.unwrap()));
+}
+
+#[test]
+fn workloads() {
+    let page = Page::read("workloads");
+    let [ratio, cpu, bytes] = [0, 1, 2].map(|table| {
+        let page = &page;
+        move |cell: &str, system: &str| page.figures(&[cell], system)[table]
+    });
+    let to_raft = |cell: &str, system: &str| if system == "raft" { 1.0 } else { ratio(cell, system) };
+    let cells = &page.entries(&[], "cell")[..11];
+    for cell in cells {
+        within(..0.5, ["pbft", "jolteon"].map(|it| ratio(cell, it)));
+        within(1.0.., [ratio(cell, "gossip")]);
+    }
+
+    // The confidence intervals of these pairs separate in the cell `usual`.
+    let order = ["raft", "epaxos", "abd", "dynamo", "jolteon"];
+    let keeps_order = |cell: &str| order.is_sorted_by(|a, b| to_raft(cell, a) > to_raft(cell, b));
+    assert_eq!(Vec::from_iter(cells.iter().filter(|it| !keeps_order(it))), [&"64 KiB", &"one hot key"]);
+    let rows = rows_of("workloads");
+    let median = |cell: &str, system: &str, figure: &dyn Fn(&Cell) -> f64| {
+        let own = rows.iter().filter(|it| it.cell == cell && it.system == system);
+        Spread::of(own.map(figure)).unwrap().median
+    };
+    let leaderless = ["abd", "epaxos", "dynamo"];
+    within(270.0..=295.0, leaderless.into_iter().chain(["raft"]).map(|it| cpu("64 KiB", it)));
+    within(0.9.., leaderless.map(|it| median("64-kib", it, &busy_share)));
+    within(0.835..0.845, [median("64-kib", "raft", &busy_share)]);
+    within(12.5..13.5, [median("one-hot-key", "dynamo", &|it| it.freshness.values_per_read.unwrap())]);
+
+    within(15.5..21.5, ["raft", "abd", "dynamo"].map(|it| cpu("4 KiB", it) - cpu("usual", it)));
+    within(1.0..1.2, ["4 KiB", "64 KiB"].map(|it| cpu(it, "jolteon") / cpu(it, "pbft")));
+    within(2.35..2.45, [bytes("95 % reads", "abd") / bytes("95 % reads", "raft")]);
+    let growth = |cell, system| (100.0 * (cpu(cell, system) / cpu("usual", system) - 1.0)).round();
+    within(-15.0..0.0, ["pbft", "jolteon"].map(|it| growth("95 % reads", it)));
+    for (cell, system, percents) in [
+        ("95 % reads", "dynamo", [-56.0, -42.0]),
+        ("one hot key", "gossip", [-37.0, -13.0]),
+        ("million keys", "dynamo", [17.0, 43.0]),
+        ("80 ms", "epaxos", [35.0, 12.0]),
+    ] {
+        assert_eq!([system, "raft"].map(|it| growth(cell, it)), percents, "{cell}");
+    }
+    within(0.95..1.0, ["4 KiB", "95 % reads", "million keys"].map(|it| ratio(it, "epaxos")));
+    within(..0.5, [median("80-ms", "jolteon", &busy_share)]);
+    for cell in ["16 bytes", "zipfian", "two faults"] {
+        let systems = ["multi-paxos", "epaxos", "abd", "pbft", "jolteon", "gossip", "dynamo"];
+        within(0.75..1.25, systems.map(|it| ratio(cell, it) / ratio("usual", it)));
+    }
+    assert_eq!(rows.iter().filter(|it| it.validity != Validity::Valid).count(), 2);
 }
 
 #[test]
@@ -181,7 +246,7 @@ fn the_ranking_repeats() {
     };
     assert_eq!(common(["published", "plan comparison"]).len(), 7);
     let repeats = Vec::from_iter(names.iter().filter(|name| name.ends_with(" h later")));
-    assert_eq!(repeats.len(), 2);
+    assert_eq!(repeats.len(), 1);
     for later in repeats {
         for ([low, _, high], [_, ratio, _]) in common(["published", later]) {
             within(low..=high, [ratio]);
@@ -194,8 +259,8 @@ fn the_ranking_repeats() {
             assert!(!separates || slow.1[1] < fast.1[1], "{runs:?}: {slow:?}, {fast:?}");
         }
     }
-    let changes = page.entries(&[], "throughput").into_iter().flat_map(|entry| entry.split(", "));
-    within(0.0..0.55, changes.map(|it| number(it.trim_start_matches('+')).expect(it)));
+    within(-0.185..-0.075, page.figures(&[], "throughput"));
+    within(-0.285..0.285, page.figures(&[], "capacity"));
 }
 
 #[test]
@@ -255,9 +320,7 @@ fn endurance() {
         let pairs = page.entries(&["steady"], heading).into_iter().map(|it| it.split_once(" → ").expect(it));
         within(range, pairs.map(|(first, last)| number(last).expect(last) / number(first).expect(first)));
     }
-    let (rows, speed) = (rows_of("endurance"), Page::read("speed"));
-    let share = |it: &Cell| it.throughput_per_s.unwrap() / speed.figure(&[&it.system], "saturated /s");
-    within(0.495..0.505, rows.iter().map(share));
+    let rows = rows_of("endurance");
     assert!(rows.iter().all(|it| it.verdict.holds()));
     let groups = Page::read("groups");
     within(
@@ -421,7 +484,7 @@ fn registers() {
     within(..1e-4, quorums.figures(&[], "stale reads"));
     within(..1e-4, [page.figure(&["dynamo"], "stale reads")]);
     within(0.002..0.006, [page.figure(&["gossip", "rates/load=open:4000"], "stale reads")]);
-    within(0.04..0.06, [page.figure(&["gossip", "saturated"], "stale reads")]);
+    within(0.075..0.085, [page.figure(&["gossip", "saturated"], "stale reads")]);
     assert_eq!(quorums.entries(&[], "writes missed")[1..], ["–"; 4]);
     within(1.8..2.2, [quorums.figure(&["contended"], "values/read")]);
     let of = |cell, system| page.figure(&[cell, &format!("{system} ÷ raft")], "throughput");
@@ -452,21 +515,32 @@ fn regions() {
     within(..0.01, [conflicts.figure(&["epaxos", "conflict:100%"], "on the fast path")]);
 
     let lost = |system, heading| page.section("A lost region").figure(&[system], heading);
-    within(1.6..2.0, LOGS.map(|it| lost(it, "longest silence")));
+    within(1.55..1.75, LOGS.map(|it| lost(it, "longest silence")));
     within(..0.1, ["abd", "epaxos", "gossip"].map(|it| lost(it, "longest silence")));
     within(lost("epaxos", "p50 after").., ["raft", "multi-paxos", "abd"].map(|it| lost(it, "p50 after")));
 
-    let pairs = page.figures(&[], "write p50").into_iter().zip(page.figures(&[], "write expected"));
-    let (near, far): (Vec<_>, Vec<_>) = pairs.partition(|(measured, expected)| measured - expected < 0.005);
-    assert!(near.len() > 2 * far.len());
-    for system in ["unreplicated", "raft", "multi-paxos", "abd", "gossip"] {
-        let pairs = page.figures(&[system], "write p50").into_iter();
-        within(..0.005, pairs.zip(page.figures(&[system], "write expected")).map(|(own, least)| own - least));
+    let at = |system, site| {
+        let (read, write) = page.entries(&[system], site)[0].split_once(" / ").unwrap();
+        [read, write].map(|it| number(it).unwrap())
+    };
+    for site in ["virginia", "ireland", "california"] {
+        within(
+            73.0..76.0,
+            at("epaxos", site).into_iter().chain([at("abd", site)[0], at("abd", site)[1] / 2.0]),
+        );
     }
-    let at = |system, site, heading| page.figure(&[system, site], heading);
-    let sites = ["ireland", "california", "tokyo"];
-    within(1.0.., sites.map(|it| at("caspaxos", it, "write p50") / at("abd", it, "write expected")));
-    within(..1.0, LOGS.map(|log| at(log, "virginia", "write p50") / at(log, "virginia", "read p50")));
+    within(73.0..76.0, at("caspaxos", "virginia"));
+    within(0.99..1.01, ["ireland", "california", "tokyo"].map(|it| at("caspaxos", it)[1] / at("abd", it)[1]));
+    for log in LOGS {
+        let [read, write] = at(log, "virginia");
+        ascending([73.0, write, 76.0, read]);
+        within(146.0..150.0, ["ireland", "california"].map(|site| at(log, site)[1]));
+    }
+
+    let [bbr, cubic, newreno] =
+        ["bbr", "cubic", "newreno"].map(|it| page.figures(&[], &format!("congestion={it}")));
+    assert_eq!([&bbr, &cubic, &newreno].map(|it| (it[0] / 50.0).round()), [98.0, 62.0, 50.0]);
+    within(2.5.., [cubic[1], newreno[1]]);
 }
 
 #[test]

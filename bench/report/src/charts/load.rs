@@ -33,8 +33,8 @@ const LATENCY_NS_MAX: f64 = 1e9;
 const LABELLED_MAX: usize = 6;
 /// The factor by which its axis exceeds the highest rate, to hold these names.
 const LABEL_ROOM: f64 = 1.6;
-/// The share of its cores' time above which a host counts as full. Saturated systems use about 75 to 95 %.
-const FULL_SHARE: f64 = 0.7;
+/// The share of its cores' time above which a host counts as full. Open loops near their capacity use about 95 %.
+const FULL_SHARE: f64 = 0.85;
 
 /// The 99th percentiles of the systems whose rates vary, with a row for each rate. `None` if there are none.
 pub fn layout(cells: &[Cell]) -> Option<Layout> {
@@ -142,15 +142,19 @@ pub(crate) fn published(cells: &[Cell], latencies: &Latencies) -> Option<String>
     chart.draw(Sheet::FRONT.of(&Origin::of(cells)))
 }
 
-/// The lowest rate from which on every point had full cores. There, a latency shows the wait for a core more than the protocol.
+/// The lowest rate from which on every curve had full cores. There, a latency shows the wait for a core more than the protocol.
 fn full_from_per_s(lines: &[Line<'_>]) -> Option<f64> {
     let is_full = |point: &&Point<'_>| {
         let shares = point.cells.iter().filter_map(|cell| Extras::of(cell).busiest.machine);
         Spread::of(shares).is_some_and(|it| it.median > FULL_SHARE)
     };
-    let points = || lines.iter().flat_map(|line| &line.points);
-    let idle_per_s = points().filter(|it| !is_full(it)).map(|it| it.x).fold(0.0, f64::max);
-    points().map(|it| it.x).filter(|per_s| *per_s > idle_per_s).reduce(f64::min)
+    let mut from_per_s = None;
+    for line in lines {
+        let idle_per_s = line.points.iter().filter(|it| !is_full(it)).map(|it| it.x).fold(0.0, f64::max);
+        let full_per_s = line.points.iter().map(|it| it.x).filter(|it| *it > idle_per_s).reduce(f64::min)?;
+        from_per_s = Some(full_per_s.max(from_per_s.unwrap_or(0.0)));
+    }
+    from_per_s
 }
 
 pub(crate) fn chart(cells: &[Cell], latencies: &Latencies, quantile: Metric) -> Chart {
@@ -246,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cores_are_full_from_the_rate_above_the_last_point_that_left_them_idle() {
+    fn the_cores_are_full_from_the_rate_at_which_the_last_curve_fills_them() {
         let from = |shares: [f64; 4]| {
             let mut cells = [at("raft", 1e3), at("raft", 4e3), at("pbft", 1e3), at("pbft", 2e3)];
             for (cell, share) in cells.iter_mut().zip(shares) {
@@ -256,7 +260,8 @@ mod tests {
             }
             full_from_per_s(&lines(&cells, Metric::P99))
         };
-        assert_eq!(from([0.4, 0.9, 0.9, 0.9]), Some(2e3));
+        assert_eq!(from([0.4, 0.9, 0.9, 0.9]), Some(4e3));
+        assert_eq!(from([0.9, 0.9, 0.4, 0.9]), Some(2e3));
         assert_eq!(from([0.9, 0.4, 0.9, 0.9]), None);
     }
 
