@@ -33,7 +33,7 @@ be tested, or when a large loss is not proven.
 
 Examples:
   qlab compare bench/tests/samples/runs/requests/*/*
-  qlab compare --plan headline a9cce771 HEAD --markdown  # exit code 3
+  qlab compare --plan headline a9cce771 5d937c44 --markdown  # exit code 3
   qlab compare --costs main results/costs.csv";
 
 /// Flags of `compare`.
