@@ -168,7 +168,7 @@ pub struct Status {
     /// What an eventually consistent replica stores; `None` in other protocols.
     #[serde(default)]
     pub content: Option<ContentStatus>,
-    /// Processor time of the process so far, in microseconds: user and system.
+    /// Processor time of the process so far, in microseconds: user and system, without the readings of its peak memory.
     pub cpu_us: u64,
     /// Peak of the resident memory, less the warmed pages that were not used, in KiB.
     pub memory_peak_kib: u64,

@@ -27,7 +27,7 @@ use crate::hosted::Hosted;
 use crate::observed::Observations;
 use crate::paths::Paths;
 use crate::trace::Tracer;
-use crate::usage::{self, Memory};
+use crate::usage::Memory;
 use crate::waker::Waker;
 use crate::{clock, counted};
 
@@ -339,8 +339,8 @@ impl Host<'_> {
             .context("this replica was started without emulated_link: its link cannot be disturbed")
     }
 
-    fn status(&self) -> Status {
-        let (chain, now) = (self.replica.chain(), clock::now());
+    fn status(&mut self) -> Status {
+        let (chain, now, usage) = (self.replica.chain(), clock::now(), self.memory.usage());
         census::report(|census| census.reported_backlog += self.replica.backlog() as u64);
         let mut status = Status { at_ns: now.0, ..self.counts.clone() };
         let counters = self.replica.describe(self.core_clock.read(now), &mut status);
@@ -350,8 +350,8 @@ impl Host<'_> {
             applied_index: chain.index.0,
             chain: (chain.index > Index::ZERO)
                 .then(|| chain.hash.iter().map(|byte| format!("{byte:02x}")).collect()),
-            cpu_us: usage::cpu_us(),
-            memory_peak_kib: self.memory.peak_kib().unwrap_or_default(),
+            cpu_us: usage.cpu_us,
+            memory_peak_kib: usage.memory_peak_kib.unwrap_or_default(),
             journal: journal_status(&self.journal_counters),
             transport: self.endpoint.counts(),
             ..status
