@@ -147,6 +147,7 @@ impl Batch {
     }
 
     /// Number of commands in all bursts.
+    #[inline]
     #[must_use]
     pub fn commands(&self) -> usize {
         self.bursts().map(|burst| burst.count as usize).sum()

@@ -13,7 +13,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use quinn_proto::RttEstimator;
-use quinn_proto::congestion::{BbrConfig, Controller, ControllerFactory, CubicConfig, NewRenoConfig};
+use quinn_proto::congestion::{
+    Bbr, BbrConfig, Controller, ControllerFactory, Cubic, CubicConfig, NewReno, NewRenoConfig,
+};
 use serde::{Deserialize, Serialize};
 
 /// The shortest period, in round trips.
@@ -45,15 +47,6 @@ impl Congestion {
             Self::Cubic => "cubic",
             Self::Bbr => "bbr",
         }
-    }
-
-    fn controller(self, window_bytes: u64, now: Instant, mtu: u16) -> Box<dyn Controller> {
-        let factory: Arc<dyn ControllerFactory> = match self {
-            Self::NewReno => Arc::new(NewRenoConfig::default().initial_window(window_bytes).clone()),
-            Self::Cubic => Arc::new(CubicConfig::default().initial_window(window_bytes).clone()),
-            Self::Bbr => Arc::new(BbrConfig::default().initial_window(window_bytes).clone()),
-        };
-        factory.build(now, mtu)
     }
 }
 
@@ -97,20 +90,29 @@ pub(crate) struct Factory {
 
 impl ControllerFactory for Factory {
     fn build(self: Arc<Self>, now: Instant, mtu: u16) -> Box<dyn Controller> {
-        let inner = self.congestion.controller(self.initial_window_bytes, now, mtu);
-        Box::new(Metered {
-            inner,
-            meter: self.meter.clone(),
-            mtu,
-            acknowledged: None,
-            period: Period::new(now),
-        })
+        let (bytes, meter) = (self.initial_window_bytes, self.meter.clone());
+        match self.congestion {
+            Congestion::NewReno => {
+                let config = Arc::new(NewRenoConfig::default().initial_window(bytes).clone());
+                Box::new(Metered::new(NewReno::new(config, now, mtu), meter, now, mtu))
+            }
+            Congestion::Cubic => {
+                let config = Arc::new(CubicConfig::default().initial_window(bytes).clone());
+                Box::new(Metered::new(Cubic::new(config, now, mtu), meter, now, mtu))
+            }
+            Congestion::Bbr => {
+                let config = Arc::new(BbrConfig::default().initial_window(bytes).clone());
+                Box::new(Metered::new(Bbr::new(config, mtu), meter, now, mtu))
+            }
+        }
     }
 }
 
-/// Passes all calls on to a controller, and notes when its window is full.
-struct Metered {
-    inner: Box<dyn Controller>,
+/// Passes all calls on to a controller, and notes when its window is full. A controller in a box of its own
+/// would cost each packet another cache miss.
+#[derive(Clone)]
+struct Metered<C> {
+    inner: C,
     meter: CongestionMeter,
     mtu: u16,
     /// `None` between acknowledgements.
@@ -118,7 +120,13 @@ struct Metered {
     period: Period,
 }
 
-/// The present period of one connection.
+impl<C> Metered<C> {
+    const fn new(inner: C, meter: CongestionMeter, now: Instant, mtu: u16) -> Self {
+        Self { inner, meter, mtu, acknowledged: None, period: Period::new(now) }
+    }
+}
+
+/// The present period of one connection. It begins when the window becomes full.
 #[derive(Clone, Copy)]
 struct Period {
     start: Instant,
@@ -137,6 +145,9 @@ impl Period {
     fn note(&mut self, is_full: bool, round_trip: Duration, now: Instant) -> Option<Duration> {
         if is_full {
             self.full += now.saturating_duration_since(self.acknowledged_at).min(round_trip);
+        } else if self.full.is_zero() {
+            *self = Self::new(now);
+            return None;
         }
         self.acknowledged_at = now;
         let length = now.saturating_duration_since(self.start);
@@ -157,7 +168,7 @@ struct Acknowledged {
     round_trip: Duration,
 }
 
-impl Controller for Metered {
+impl<C: Controller + Clone + 'static> Controller for Metered<C> {
     fn on_sent(&mut self, now: Instant, bytes: u64, last_packet_number: u64) {
         self.inner.on_sent(now, bytes, last_packet_number);
     }
@@ -192,7 +203,7 @@ impl Controller for Metered {
     }
 
     fn clone_box(&self) -> Box<dyn Controller> {
-        Box::new(Self { inner: self.inner.clone_box(), meter: self.meter.clone(), ..*self })
+        Box::new(self.clone())
     }
 
     fn initial_window(&self) -> u64 {
@@ -200,14 +211,12 @@ impl Controller for Metered {
     }
 
     fn into_any(self: Box<Self>) -> Box<dyn Any> {
-        self.inner.into_any()
+        Box::new(self.inner)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quinn_proto::congestion::{Bbr, Cubic, NewReno};
-
     use super::*;
     use crate::network::clock;
 
@@ -238,6 +247,7 @@ mod tests {
         assert_eq!(counted_ms(&[(10, true), (20, false), (30, true), (40, true), (50, true)]), 40);
         assert_eq!(counted_ms(&[(10, true), (20, false), (30, true), (40, false)]), 0);
         assert_eq!(counted_ms(&[(10, true), (1_000, true)]), 0, "the peer was silent");
+        assert_eq!(counted_ms(&[(30, false), (40, true), (50, true), (60, true), (70, true)]), 40);
     }
 
     #[test]

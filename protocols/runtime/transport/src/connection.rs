@@ -269,8 +269,10 @@ impl Connection {
 
     /// QUIC has taken a datagram of this size. Each side may hold so many bytes of the connection unread.
     pub(crate) fn note_datagram(&mut self, bytes: usize, window_bytes: u32) {
-        if let (Plane::Client, [reader]) = (self.plane, &self.readers[..]) {
-            self.unread.note_datagram(bytes, &mut self.quic, reader.stream, window_bytes);
+        if let (Plane::Client, [reader]) = (self.plane, &self.readers[..])
+            && self.unread.note_datagram(bytes)
+        {
+            self.unread.gather(&mut self.quic, reader.stream, window_bytes);
         }
     }
 

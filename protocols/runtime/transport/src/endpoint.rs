@@ -239,6 +239,9 @@ impl Endpoint {
     /// Sends everything that is queued.
     pub fn flush(&mut self) {
         self.network.flush();
+        if self.stalled_clients.is_empty() {
+            return;
+        }
         let has_room = |client: &mut LinkId| self.network.queued_bytes(*client) <= self.answer_bytes_max;
         self.readable_clients.extend(self.stalled_clients.extract_if(.., has_room));
     }

@@ -64,6 +64,7 @@ mod quic;
 mod random;
 mod receipts;
 pub mod roster;
+mod shared_configs;
 pub mod socket;
 mod tls;
 mod tuning;

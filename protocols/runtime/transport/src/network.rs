@@ -32,6 +32,7 @@ use crate::counters::{Counts, Refused};
 use crate::device::Device;
 use crate::link::LinkControl;
 use crate::path_mtus::PathMtus;
+use crate::shared_configs::{Route, SharedConfigs};
 use crate::tuning::{
     ACCEPTS_PER_TURN, BOUNDED_TURNS_MAX, INITIAL_MTU_BYTES, LINK_RETRY, RECEIVES_PER_TURN, Side, Tuning,
     connections_per_turn, transport,
@@ -84,6 +85,7 @@ pub(crate) struct Network {
     accepts: Option<Arc<QuicServerConfig>>,
     tuning: Tuning,
     mtus: PathMtus,
+    configs: SharedConfigs,
     pub(crate) meter: CongestionMeter,
     handshakes: usize,
     /// The handshakes that other nodes have asked for, and that wait for their turn.
@@ -133,6 +135,7 @@ impl Network {
             accepts: crypto,
             tuning: socket.tuning,
             mtus: PathMtus::default(),
+            configs: SharedConfigs::default(),
             meter: socket.meter,
             handshakes: 0,
             incoming: VecDeque::new(),
@@ -307,12 +310,13 @@ impl Network {
                 self.timers.pop();
                 continue;
             };
-            if connection.deadline().is_some_and(|deadline| deadline <= at) {
+            let deadline = connection.deadline();
+            if deadline.is_some_and(|deadline| deadline <= at) {
                 return;
             }
             self.timers.pop();
             connection.wake_at = None;
-            schedule(&mut self.timers, link, connection);
+            schedule(&mut self.timers, link, &mut connection.wake_at, deadline);
         }
     }
 
@@ -375,8 +379,10 @@ impl Network {
         }
     }
 
-    fn transport_to(&self, remote: SocketAddr, side: Side) -> Arc<TransportConfig> {
-        transport((remote, self.mtus.of(remote.ip())), side, self.tuning, &self.meter)
+    fn transport_to(&mut self, remote: SocketAddr, side: Side) -> Arc<TransportConfig> {
+        let route = Route { remote: remote.ip(), mtu_bytes: self.mtus.of(remote.ip()), side };
+        self.configs
+            .get_or_make(route, || transport((remote, route.mtu_bytes), side, self.tuning, &self.meter))
     }
 
     fn add(&mut self, handle: ConnectionHandle, quic: quinn_proto::Connection, now: Instant) -> LinkId {
@@ -435,8 +441,9 @@ impl Network {
             };
             connection.wake_at = None;
             // Most timers have been cancelled or put off since they were set.
-            if connection.deadline().is_none_or(|at| at > now) {
-                schedule(&mut self.timers, link, connection);
+            let deadline = connection.deadline();
+            if deadline.is_none_or(|at| at > now) {
+                schedule(&mut self.timers, link, &mut connection.wake_at, deadline);
                 continue;
             }
             activate(&mut self.active, link, connection);
@@ -525,12 +532,17 @@ fn find(connections: &mut [Option<(LinkId, Connection)>], link: LinkId) -> Optio
     (*id == link).then_some(connection)
 }
 
-/// Sets a timer for the connection's deadline, unless an earlier one is set.
-fn schedule(timers: &mut BinaryHeap<Reverse<(Instant, LinkId)>>, link: LinkId, connection: &mut Connection) {
-    if let Some(at) = connection.deadline()
-        && connection.wake_at.is_none_or(|wake_at| at < wake_at)
+/// Sets a timer for a connection's deadline, unless its timer `wake_at` is earlier.
+fn schedule(
+    timers: &mut BinaryHeap<Reverse<(Instant, LinkId)>>,
+    link: LinkId,
+    wake_at: &mut Option<Instant>,
+    deadline: Option<Instant>,
+) {
+    if let Some(at) = deadline
+        && wake_at.is_none_or(|wake_at| at < wake_at)
     {
-        connection.wake_at = Some(at);
+        *wake_at = Some(at);
         timers.push(Reverse((at, link)));
     }
 }

@@ -29,6 +29,9 @@ const GATHERED_BYTES_MAX: usize = 1500;
 /// Most datagrams of one connection that do so. Otherwise two answers would cost more system calls than one.
 const GATHERED_SEGMENTS_MAX: usize = 4;
 
+/// Buffers of a receiving call while few datagrams arrive. Each buffer costs time in every call, even if it stays empty.
+const FEW_BUFFERS: usize = 6;
+
 /// What the kernel counts against the socket's buffer for each call, besides its contents.
 const BOOKKEEPING_BYTES: usize = 768;
 
@@ -46,6 +49,8 @@ pub(crate) struct Received {
 pub(crate) struct Udp {
     pub(crate) device: Device,
     buffers: Vec<u8>,
+    /// The buffers that the last receiving call has filled.
+    filled: usize,
     /// Received datagrams are slices of this block.
     block: BytesMut,
     gathered: Gathered,
@@ -70,6 +75,7 @@ impl Udp {
             device: Device::new(socket, queue_bytes)?,
             queue_bytes,
             buffers: vec![0; BATCH_SIZE * STRIDE_BYTES],
+            filled: 0,
             block: BytesMut::new(),
             gathered: Gathered::default(),
             unchecked_bytes: 0,
@@ -86,9 +92,21 @@ impl Udp {
         received: &mut VecDeque<Received>,
         counts: &mut Counts,
     ) -> bool {
-        let mut metas = [RecvMeta::default(); BATCH_SIZE];
+        if self.filled < FEW_BUFFERS && self.receive_into::<FEW_BUFFERS>(now, received, counts) {
+            return true;
+        }
+        self.receive_into::<BATCH_SIZE>(now, received, counts)
+    }
+
+    fn receive_into<const BUFFERS: usize>(
+        &mut self,
+        now: Instant,
+        received: &mut VecDeque<Received>,
+        counts: &mut Counts,
+    ) -> bool {
+        let mut metas = [RecvMeta::default(); BUFFERS];
         let mut buffers = self.buffers.chunks_exact_mut(STRIDE_BYTES);
-        let mut slices: [IoSliceMut<'_>; BATCH_SIZE] = std::array::from_fn(|_| {
+        let mut slices: [IoSliceMut<'_>; BUFFERS] = std::array::from_fn(|_| {
             IoSliceMut::new(buffers.next().expect("there is a buffer for each slice"))
         });
         let count = self.device.receive(&mut slices, &mut metas);
@@ -114,7 +132,8 @@ impl Udp {
                 received.push_back(Received { source, destination, ecn, contents });
             }
         }
-        count < BATCH_SIZE
+        self.filled = count;
+        count < BUFFERS
     }
 
     /// Sends a datagram, or several in segments. A small one may wait for [`flush`](Self::flush), to leave with others.

@@ -25,16 +25,16 @@ pub(crate) struct Unread {
 }
 
 impl Unread {
-    pub(crate) fn note_datagram(
-        &mut self,
-        bytes: usize,
-        quic: &mut Connection,
-        stream: StreamId,
-        window_bytes: u32,
-    ) {
+    /// Returns whether so many short datagrams wait in QUIC that they must be [gathered](Self::gather).
+    pub(crate) fn note_datagram(&mut self, bytes: usize) -> bool {
         self.largest_bytes = self.largest_bytes.max(bytes);
         self.short_datagrams += usize::from(bytes < self.largest_bytes - self.largest_bytes / 8);
-        if self.short_datagrams < SHORT_DATAGRAMS_MAX || self.bytes >= window_bytes as usize {
+        self.short_datagrams >= SHORT_DATAGRAMS_MAX
+    }
+
+    #[cold]
+    pub(crate) fn gather(&mut self, quic: &mut Connection, stream: StreamId, window_bytes: u32) {
+        if self.bytes >= window_bytes as usize {
             return;
         }
         let mut piece = BytesMut::new();

@@ -17,6 +17,32 @@ use crate::tuning::{SENDING_TIME_MAX, TRANSMITS_PER_TURN, connections_per_turn};
 /// The time in which the pacer refills, at its rate of 1.25 windows in a round trip.
 const PACING_STEP: Duration = Duration::from_micros(1600);
 
+/// Clients with one short datagram each that are served between two readings of the clock.
+const CLIENTS_PER_LOOK: u32 = 16;
+
+/// The time that is left for sending to clients in one turn.
+#[derive(Default)]
+struct Allowance {
+    /// `None` until the first reading of the clock.
+    until: Option<Instant>,
+    clients: u32,
+    is_over: bool,
+}
+
+impl Allowance {
+    fn read_clock(&mut self) {
+        let now = clock();
+        self.is_over = now >= *self.until.get_or_insert(now + SENDING_TIME_MAX);
+    }
+
+    fn count_client(&mut self) {
+        self.clients += 1;
+        if self.clients.is_multiple_of(CLIENTS_PER_LOOK) {
+            self.read_clock();
+        }
+    }
+}
+
 /// What one call has sent.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Sent {
@@ -29,18 +55,24 @@ enum Sent {
 impl Network {
     /// Gives each active connection its turn. Those that have more to send stay active.
     pub(super) fn transmit_active(&mut self, now: Instant) {
+        if self.active.is_empty() {
+            return;
+        }
         let mut active = std::mem::take(&mut self.active);
-        let (mut count, mut clients_until) = (0, None);
+        let (mut count, mut allowance) = (0, Allowance::default());
+        let flushes_after = connections_per_turn(self.quic.open_connections());
         active.retain(|link| {
-            let until = self
-                .serves_client(*link)
-                .then(|| *clients_until.get_or_insert_with(|| clock() + SENDING_TIME_MAX));
-            if is_over(until) {
+            if !self.serves_client(*link) {
+                self.transmit(*link, now, None);
+            } else if allowance.is_over {
                 return true;
+            } else {
+                self.transmit(*link, now, Some(&mut allowance));
+                allowance.count_client();
             }
-            self.transmit(*link, now, until);
             count += 1;
-            if count % connections_per_turn(self.quic.open_connections()) == 0 {
+            if count == flushes_after {
+                count = 0;
                 self.udp.flush(now, &mut self.counts);
             }
             false
@@ -56,7 +88,7 @@ impl Network {
     }
 
     /// Sends what an active connection has, for one turn.
-    fn transmit(&mut self, link: LinkId, now: Instant, until: Option<Instant>) {
+    fn transmit(&mut self, link: LinkId, now: Instant, mut allowance: Option<&mut Allowance>) {
         let Some(connection) = find(&mut self.connections, link) else { return };
         connection.is_active = false;
         connection.write(self.received_at);
@@ -73,7 +105,11 @@ impl Network {
             match self.transmit_once(link, calls > 0, at, now) {
                 Sent::Some => {
                     calls += 1;
-                    has_more = calls == TRANSMITS_PER_TURN || is_over(until);
+                    has_more = calls == TRANSMITS_PER_TURN;
+                    if let Some(allowance) = &mut allowance {
+                        allowance.read_clock();
+                        has_more |= allowance.is_over;
+                    }
                 }
                 Sent::Nothing if at < now => at = now.min(at + PACING_STEP),
                 sent => {
@@ -87,23 +123,24 @@ impl Network {
             activate(&mut self.active, link, connection);
         }
         // A timer that is so near is mostly the pacer's. If not, one sample of the round trip gains a turn.
-        let is_paced =
-            is_stopped && connection.quic.poll_timeout().is_some_and(|at| at <= now + 2 * PACING_STEP);
+        let deadline = connection.deadline();
+        let is_paced = is_stopped && deadline.is_some_and(|at| at <= now + 2 * PACING_STEP);
         connection.paced_at = is_paced.then_some(now);
-        schedule(&mut self.timers, link, connection);
+        schedule(&mut self.timers, link, &mut connection.wake_at, deadline);
     }
 
     /// Gives the waiting connections one system call each in turn, while the link has room.
     pub(super) fn transmit_waiting(&mut self, now: Instant) {
-        let until = Some(clock() + SENDING_TIME_MAX);
+        let until = clock() + SENDING_TIME_MAX;
         while self.udp.has_room()
-            && !is_over(until)
+            && clock() < until
             && let Some(link) = self.waiting.pop()
         {
             let sent = self.transmit_once(link, true, now, now);
             let Some(connection) = find(&mut self.connections, link) else { continue };
             connection.is_waiting = false;
-            schedule(&mut self.timers, link, connection);
+            let deadline = connection.deadline();
+            schedule(&mut self.timers, link, &mut connection.wake_at, deadline);
             connection.paced_at = None;
             if sent == Sent::Some {
                 self.wait_for_link(link);
@@ -113,6 +150,7 @@ impl Network {
 
     /// Sends the datagrams of one system call, which QUIC makes as of `at`. `has_sent` says whether a packet of
     /// this connection may still wait for others. It must not be overtaken.
+    #[inline(always)]
     fn transmit_once(&mut self, link: LinkId, has_sent: bool, at: Instant, now: Instant) -> Sent {
         let Some(connection) = find(&mut self.connections, link) else { return Sent::Nothing };
         let segments_max = self.udp.segments_max(connection.quic.current_mtu());
@@ -133,8 +171,4 @@ impl Network {
             self.waiting.push(connection.plane(), link);
         }
     }
-}
-
-fn is_over(until: Option<Instant>) -> bool {
-    until.is_some_and(|until| clock() >= until)
 }
