@@ -48,7 +48,7 @@ fn an_interrupted_search_continues_where_it_was() {
     // Each repeat has one row, and the signal must come before the last one ends.
     let command =
         format!("capacity unreplicated --durability memory --slo p50=10s --max-rate 4k --repeats 5 {SHORT}");
-    let rows = resumed(&interrupted(dir.path(), &command, 1, Signal::INT));
+    let rows = resumed(&interrupted(dir.path(), &command, 1, Signal::TERM));
     assert!(rows.iter().all(|row| !row["reasons"].to_string().contains("STOPPED")), "{rows:?}");
     assert_eq!(rows.iter().filter_map(|row| row["round"].as_u64()).max(), Some(5));
 }

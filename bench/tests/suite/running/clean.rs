@@ -80,7 +80,7 @@ fn expect_only_the_keys_of_a_killed_run_to_go(
     assert_eq!(keys(), expected);
     clean("--unmarked qlab-").exits(1).says("found no run with the prefix");
 
-    kill_process(Pid::from_child(&alive.child), Signal::INT).unwrap();
+    kill_process(Pid::from_child(&alive.child), Signal::TERM).unwrap();
     alive.child.wait().unwrap();
     expected.retain(|key| !key.starts_with(&alive.prefix));
     assert_eq!(keys(), expected);

@@ -120,7 +120,7 @@ impl Servers {
 
         let child = self.qlab(&format!("{flags} --measure 100s")).spawn().unwrap();
         self.await_load(listing);
-        kill_process(Pid::from_child(&child), Signal::INT).unwrap();
+        kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
         let interrupted = child.end();
         assert_eq!((interrupted.code, self.sh(listing).unwrap()), (Some(1), before));
 
