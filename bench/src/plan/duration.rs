@@ -154,7 +154,8 @@ impl Point {
 mod tests {
     use std::path::Path;
 
-    use qlab_report::{Run, internal::Extras};
+    use qlab_report::Run;
+    use qlab_report::internal::{Extras, limiting_share};
 
     use crate::plan::Draft;
 
@@ -169,7 +170,10 @@ mod tests {
                 / plan.duration().as_secs_f64();
             let is_simulated = plan.points.iter().any(|point| point.subject.is_simulated());
             // A prediction takes as long as its threads compute, which a dry run says.
-            let most = if Extras::of(&cells[0]).prediction.is_some() { f64::INFINITY } else { 1.5 };
+            let is_predicted = Extras::of(&cells[0]).prediction.is_some();
+            // Behind a full congestion window, a backlog grows. The estimate leaves out the time to drain it.
+            let congested = cells.iter().filter_map(limiting_share).count();
+            let most = if is_predicted || 2 * congested > cells.len() { f64::INFINITY } else { 1.5 };
             assert!(is_simulated || (1.0 / 1.5..=most).contains(&ratio), "{}: {ratio}", plan.name);
         }
     }
