@@ -7,7 +7,7 @@ shopt -s nullglob
 published=(
     'run headline'
     'run workloads'
-    'run headline-faults'
+    'run fault-grid'
     'run faults --cells processes,links-and-disks --warmup 1s'
     'run membership'
     'run byzantine --warmup 500ms'

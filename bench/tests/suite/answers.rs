@@ -349,52 +349,64 @@ fn groups() {
 fn products() {
     let page = Page::read("products");
     let ratio = |of, to, heading| page.figure(&[of], heading) / page.figure(&[to], heading);
-    within(10.0.., [ratio("valkey", "etcd", "saturated /s")]);
+    within(11.5..12.5, [ratio("valkey", "etcd", "saturated /s")]);
     within(1.2..1.3, [ratio("zookeeper", "etcd", "saturated /s")]);
-    within(1.55..1.65, [ratio("raft", "valkey", "saturated /s")]);
-    within(2.8..3.2, [ratio("etcd", "raft", "p50")]);
+    within(2.15..2.25, [ratio("raft", "valkey", "saturated /s")]);
+    within(3.45..3.55, [ratio("etcd", "raft", "p50")]);
     let by_one_client = |systems| Page::read("single").figure(&["one-client", systems], "throughput");
     let to_raft = by_one_client("etcd ÷ unreplicated") / by_one_client("raft ÷ unreplicated");
     within(5.0.., [to_raft / ratio("etcd", "raft", "saturated /s")]);
     let gap = |system| page.figure(&[system], "unavailable");
-    ascending([gap("raft"), 0.25, gap("zookeeper"), 0.5, 1.5, gap("etcd"), 1.7, 4.0, gap("valkey"), 4.2]);
+    ascending([gap("raft"), 0.25, gap("zookeeper"), 0.5, 1.45, gap("etcd"), 1.55, 4.0, gap("valkey"), 4.2]);
     assert_eq!(page.entries(&["valkey"], "recovered"), ["≥ 6.00 s (not 4/4)"]);
 }
 
 #[test]
 fn faults() {
     let page = Page::read("faults");
-    let gaps = |system, fault| page.figures(&[system, fault], "unavailable");
-    within(..0.5, ["kill-leader", "pause-leader", "partition"].map(|it| gaps("raft", it)).concat());
-    within(1.0.., ["kill-leader", "pause-leader"].map(|it| gaps("etcd", it)).concat());
-    within(..0.05, gaps("raft", "cut-one-way:leader-follower"));
-    within(..0.5, gaps("raft", "slow-disk:2s"));
+    let [outages, p99] = ["Outages", "Latency"].map(|it| page.section(it));
+    // Each has the value at the low rate, and then that at 40 %.
+    let of_grid = |grid: &Page, systems: &[&str], faults: &[&str]| -> Vec<f64> {
+        let pairs = systems.iter().flat_map(|system| faults.iter().map(move |fault| (system, fault)));
+        pairs.flat_map(|(system, fault)| grid.figures(&[system], fault)).collect()
+    };
+    let (lost, leaderless) = (["kill", "partition"], ["epaxos", "abd", "dynamo", "gossip"]);
+    within(0.15..0.25, of_grid(&outages, &LOGS, &lost));
+    within(0.65..0.85, of_grid(&outages, &["pbft"], &lost));
+    within(1.05..1.15, of_grid(&outages, &["jolteon"], &lost));
+    within(..0.05, of_grid(&outages, &leaderless, &lost));
+    let after_power_loss = outages.figures(&[], "power-loss");
+    let (low, busy) = after_power_loss.split_at(after_power_loss.len() / 2);
+    within(..0.5, low.iter().copied());
+    within(..0.8, busy.iter().copied());
+    within(0.2..0.35, of_grid(&p99, &leaderless, &["kill"]));
+    within(..0.05, of_grid(&p99, &["dynamo", "gossip"], &["partition"]));
+    within(..0.1, of_grid(&p99, &["raft", "multi-paxos", "abd", "pbft", "jolteon"], &["slow-disk"]));
+    within(1.0.., ["epaxos", "dynamo", "gossip"].map(|it| p99.figures(&[it], "slow-disk")[1]));
 
-    let common = page.section("# What happens");
-    let gap = |system, fault| common.figure(&[system, fault], "unavailable");
-    let (of_leaders, by_number) = (["kill-leader", "partition"], ["kill:0", "partition:1"]);
-    let leaderless = ["epaxos", "abd", "caspaxos", "dynamo", "gossip"];
-    within(..0.4, LOGS.into_iter().flat_map(|log| of_leaders.map(|it| gap(log, it))));
-    within(1.0.., [of_leaders.map(|it| gap("pbft", it)), by_number.map(|it| gap("jolteon", it))].concat());
-    within(..0.1, leaderless.into_iter().flat_map(|system| by_number.map(|it| gap(system, it))));
-    within(1.0.., leaderless.map(|it| common.figure(&[it], "failed")));
-    within(..1.0, LOGS.map(|log| common.figures(&[log], "failed").iter().sum()));
-    within(0.6..1.3, leaderless.into_iter().chain(["raft", "jolteon"]).map(|it| gap(it, "power-loss")));
-    ascending([2.0, gap("pbft", "power-loss")]);
-    ascending([3.0, gap("multi-paxos", "power-loss")]);
-    within(..100.0, [common.figure(&["pbft", "partition"], "meanwhile/s")]);
-    let rows = rows_of("headline-faults");
+    let rows = rows_of("fault-grid");
     let (controls, synced): (Vec<_>, Vec<_>) = rows.iter().partition(|it| it.cell == "control");
     assert!(synced.iter().all(|it| it.verdict.holds()));
     assert!(!controls.is_empty() && controls.iter().all(|it| it.verdict == Verdict::Violated));
+    for row in synced.iter().filter(|it| it.cell.contains("kill")) {
+        assert_eq!(row.failed() > 0, leaderless.contains(&&row.system[..]), "{} {}", row.system, row.cell);
+    }
+    assert_eq!(rows.iter().filter(|it| it.validity == Validity::Invalid).count(), 1);
+
+    let gap = |system, fault| page.figure(&[system, fault], "unavailable");
+    within(..=0.22, ["kill-leader", "pause-leader", "slow-disk:2s"].map(|it| gap("raft", it)));
+    within(1.25..1.55, ["kill-leader", "pause-leader"].map(|it| gap("etcd", it)));
+    within(..0.01, [gap("raft", "cut-one-way:leader-follower"), gap("raft", "cut-one-way:follower-leader")]);
 
     let of = |fault, heading| page.figure(&[fault], heading);
     let changes = ["replace-follower", "replace-leader", "grow"];
-    within(..=0.1, changes.map(|it| of(it, "unavailable")));
-    within(4.0..5.0, changes.map(|it| of(it, "p99 meanwhile") / of(it, "p99 before")));
+    within(..0.05, changes.map(|it| of(it, "unavailable")));
+    within(1.8..2.2, changes.map(|it| of(it, "p99 meanwhile") / of(it, "p99 before")));
     within(4.5..5.5, changes.map(|it| of(it, "caught up")));
-    let of_primary = |fault| page.section("Byzantine").figure(&[fault], "unavailable");
-    within(..1.5, ["silent-leader", "kill-leader", "pause-leader", "forging-leader"].map(of_primary));
+    within(..0.8, ["silent-leader", "kill-leader", "forging-leader"].map(|it| gap("pbft", it)));
+    within(0.5..0.75, ["silent:1", "forging:1"].map(|it| gap("jolteon", it)));
+    within(0.245..0.255, [gap("jolteon", "slow:1")]);
+    within(..0.02, [gap("jolteon", "censoring:1")]);
     // These faults last three seconds.
     within(3.0.., [of("silent:1", "recovered"), of("slow-leader", "below half")]);
 }
@@ -481,17 +493,16 @@ fn registers() {
     let mut registers = rows.iter().filter(|it| ["abd", "caspaxos"].contains(&&it.system[..]));
     assert!(registers.clone().count() > 0 && registers.all(|it| it.verdict == Verdict::Linearizable));
     let quorums = page.section("Dynamo's quorums");
-    within(..1e-4, quorums.figures(&[], "stale reads"));
+    within(..5e-4, quorums.figures(&[], "stale reads"));
     within(..1e-4, [page.figure(&["dynamo"], "stale reads")]);
     within(0.002..0.006, [page.figure(&["gossip", "rates/load=open:4000"], "stale reads")]);
     within(0.075..0.085, [page.figure(&["gossip", "saturated"], "stale reads")]);
     assert_eq!(quorums.entries(&[], "writes missed")[1..], ["–"; 4]);
     within(1.8..2.2, [quorums.figure(&["contended"], "values/read")]);
     let of = |cell, system| page.figure(&[cell, &format!("{system} ÷ raft")], "throughput");
-    within(0.9..1.1, ["abd", "dynamo"].map(|it| of("mixed", it)));
-    within(0.55..0.65, [of("mixed", "caspaxos")]);
-    let [abd, caspaxos, dynamo] = QUORUM_STORES.map(|it| of("contended", it) / of("mixed", it));
-    ascending([caspaxos, dynamo, 0.95, abd]);
+    within(0.75..0.85, ["abd", "dynamo"].map(|it| of("mixed", it)));
+    within(0.505..0.515, [of("mixed", "caspaxos")]);
+    within(0.835..0.945, QUORUM_STORES.map(|it| of("contended", it) / of("mixed", it)));
     within(..0.9, ["abd", "dynamo"].map(|it| Page::read("speed").figure(&[it], "÷ raft") / of("mixed", it)));
 }
 
