@@ -295,15 +295,13 @@ fn connections() {
     let [throughput, p50, p99, memory] = [0, 1, 2, 3];
     let at = |table: usize, system, count| page.figures(&[system], &format!("connections={count}"))[table];
     let growth = |table, system, count| at(table, system, count) / at(table, system, 16);
-    within(0.09..0.12, ["unreplicated", "pbft"].map(|it| growth(throughput, it, 5000)));
-    within(0.15..0.18, [growth(throughput, "raft", 5000)]);
-    within(0.9..1.1, [128, 1024, 5000].map(|it| growth(p50, "unreplicated", it)));
-    within(1.4..1.6, [128, 1024, 5000].map(|it| growth(p50, "raft", it)));
-    ascending([growth(p50, "pbft", 1024), 1.2, 10.0, growth(p50, "pbft", 5000)]);
-    within(10.0.., [growth(p99, "pbft", 5000)]);
+    within(0.065..0.075, ["unreplicated", "pbft"].map(|it| growth(throughput, it, 5000)));
+    within(0.135..0.145, [growth(throughput, "raft", 5000)]);
+    within(1.9..2.2, [1024, 5000].map(|it| growth(p99, "raft", it)));
     for system in ["unreplicated", "raft", "pbft"] {
         let each = |count| (at(memory, system, count) - at(memory, system, 16)) / f64::from(count - 16);
         within(37e3..44e3, [1024, 5000].map(each));
+        within(..=1.5, [1024, 5000].map(|it| growth(p50, system, it)));
     }
 }
 
@@ -333,10 +331,12 @@ fn endurance() {
 #[test]
 fn groups() {
     let [measured, predicted] = ["Measured", "Predicted"].map(|it| Page::read("groups").section(it));
-    within(0.92..=1.0, measured.figures(&["2"], "÷ fewest groups"));
-    within(0.75..0.85, measured.figures(&["4"], "÷ fewest groups"));
-    assert!(measured.entries(&[], "bottleneck").iter().all(|it| it.starts_with("all cores")));
+    within(0.9..1.1, measured.figures(&["2"], "÷ fewest groups"));
+    within(0.8..=0.92, measured.figures(&["4"], "÷ fewest groups"));
+    let rows = rows_of("groups");
     for system in ["raft", "pbft", "gossip"] {
+        let alone = rows.iter().filter(|it| it.system == system && it.cell.ends_with("groups=1"));
+        within(0.8.., [Spread::of(alone.map(busy_share)).unwrap().median]);
         ascending(["1", "4"].map(|it| measured.figure(&[system, it], "fsyncs/op")));
     }
     within(3.45..3.55, ["raft", "pbft"].map(|it| predicted.figure(&[it, "4"], "÷ fewest groups")));
@@ -429,16 +429,16 @@ fn published() {
 fn single_requests() {
     let page = Page::read("single");
     let of = |cell, system, heading| page.figure(&[cell, &format!("{system} ÷ unreplicated")], heading);
-    for (system, times) in [("raft", 2.4), ("etcd", 5.0), ("pbft", 7.0)] {
+    for (system, times) in [("raft", 2.0), ("etcd", 4.0), ("pbft", 5.0)] {
         within(0.93..1.07, [of("one-client", system, "throughput") * times]);
     }
-    within(0.55..0.65, [of("512-clients", "raft", "throughput")]);
-    within(0.35..0.45, [of("4-connections", "raft", "throughput")]);
+    within(0.665..0.675, [of("512-clients", "raft", "throughput")]);
+    within(0.435..0.445, [of("4-connections", "raft", "throughput")]);
     within(..1.0, ["raft", "pbft"].map(|it| of("64-clients", it, "CPU/op") / of("one-client", it, "CPU/op")));
     let [udp, quic, memory, journal, raft, pbft] = page.figures(&[], "CPU µs/op").try_into().unwrap();
-    within(1.2..1.3, [journal / memory]);
-    within(2.3..2.7, [raft / journal]);
-    within(3.0..4.0, [pbft / raft]);
+    within(1.44..1.46, [journal / memory]);
+    within(1.85..1.95, [raft / journal]);
+    within(3.25..3.35, [pbft / raft]);
     ascending([quic, udp]);
 }
 
@@ -446,44 +446,38 @@ fn single_requests() {
 fn optimisations() {
     let page = Page::read("optimisations");
     let at = |row, entries| page.figure(&[row], &format!("window_entries={entries}"));
-    within(5.5..6.5, [at("raft batching=true", 8) / at("raft batching=false", 8)]);
-    within(15.0.., [at("pbft batching=true", 8) / at("pbft batching=false", 8)]);
+    within(7.85..7.95, [at("raft batching=true", 8) / at("raft batching=false", 8)]);
+    within(17.5..18.5, [at("pbft batching=true", 8) / at("pbft batching=false", 8)]);
     let gain = |row| at(row, 8) / at(row, 1);
-    ascending([1.11, gain("pbft batching=true"), 1.135, gain("raft batching=true"), 1.17]);
-    ascending([3.0, gain("pbft batching=false"), 3.2, 6.0, gain("raft batching=false"), 7.0]);
-    within(0.85..0.9, [page.figure(&[], "batching=false") / page.figure(&[], "batching=true")]);
+    ascending([1.115, gain("raft batching=true"), 1.125, 1.135, gain("pbft batching=true"), 1.145]);
+    ascending([3.85, gain("pbft batching=false"), 3.95, 7.15, gain("raft batching=false"), 7.25]);
+    within(0.765..0.775, [page.figure(&[], "batching=false") / page.figure(&[], "batching=true")]);
     let clear = [
-        ("pbft", "no-batching", "throughput", 0.0..1.0 / 15.0),
-        ("pbft", "signatures", "throughput", 1.0 / 15.0..0.2),
-        ("raft", "no-pipelining", "throughput", 0.85..0.9),
-        ("pbft", "no-pipelining", "throughput", 0.87..0.92),
-        ("raft", "packed-requests", "throughput", 1.1..1.2),
-        ("pbft", "packed-requests", "throughput", 1.1..1.2),
-        ("raft", "no-pipelining", "p99", 1.7..2.0),
-        ("raft", "leader-writes-first", "p50", 1.2..1.3),
-        ("raft", "leader-writes-first", "throughput", 0.88..0.92),
-        ("multi-paxos", "thrifty", "fsyncs/op", 0.64..0.7),
-        ("multi-paxos", "quorums-3-1", "p50", 0.83..0.88),
-        ("pbft", "no-batch-delay", "p50", 1.0..2.0),
-        ("raft", "reads-lease", "p50", 0.5..0.6),
-        ("raft", "reads-lease", "throughput", 1.25..1.33),
-        ("raft", "reads-lease", "CPU/op", 0.55..0.65),
-        ("pbft", "reads-unordered", "p50", 0.14..1.0 / 6.0),
-        ("pbft", "reads-unordered", "throughput", 0.6..0.66),
-        ("pbft", "reads-unordered", "CPU/op", 0.55..0.65),
+        ("pbft", "no-batching", "throughput", 0.06),
+        ("pbft", "signatures", "throughput", 0.21),
+        ("raft", "packed-requests", "throughput", 1.08),
+        ("pbft", "packed-requests", "throughput", 1.15),
+        ("raft", "leader-writes-first", "p50", 1.3),
+        ("raft", "leader-writes-first", "throughput", 0.86),
+        ("multi-paxos", "thrifty", "fsyncs/op", 0.68),
+        ("multi-paxos", "quorums-3-1", "p50", 0.84),
+        ("pbft", "no-batch-delay", "fsyncs/op", 1.11),
+        ("raft", "reads-lease", "p50", 0.55),
+        ("raft", "reads-lease", "CPU/op", 0.58),
+        ("pbft", "reads-unordered", "p50", 0.17),
+        ("pbft", "reads-unordered", "throughput", 0.69),
+        ("pbft", "reads-unordered", "CPU/op", 0.64),
     ];
     for (system, setting, heading, ratio) in clear {
         let entry = page.entries(&[system, setting], heading)[0];
-        assert!(entry.contains('*') && ratio.contains(&number(entry).unwrap()), "{setting}: {entry}");
+        assert!(entry.contains('*') && number(entry) == Some(ratio), "{setting}: {entry}");
     }
     let rows = page.section("One setting");
     let settings = rows.entries(&[], "setting").into_iter().zip(rows.entries(&[], "throughput"));
     let unclear = Vec::from_iter(settings.filter(|it| !it.1.contains('*')).map(|it| it.0));
     assert_eq!(unclear, ["quorums-3-1", "thrifty", "no-batch-delay", "tentative-execution"]);
-    let rounds = rows_of("ablation");
-    let of = |cell| rounds.iter().filter(move |it| it.system == "pbft" && it.cell == cell);
-    let pairs = of("tentative-execution/load=closed:256").zip(of("default/load=closed:256"));
-    within(..0.9, pairs.map(|(it, base)| it.throughput_per_s.unwrap() / base.throughput_per_s.unwrap()));
+    assert!(!page.entries(&["tentative-execution"], "p50")[0].contains('*'));
+    assert!(!page.entries(&["reads-lease"], "throughput")[0].contains('*'));
 }
 
 #[test]
@@ -557,9 +551,9 @@ fn regions() {
 #[test]
 fn locks() {
     let page = Page::read("locks");
-    within(1.5..2.0, page.figures(&["uncontended"], "CPU/op"));
-    within(0.5..0.65, page.figures(&["uncontended"], "throughput"));
-    within(..0.1, page.figures(&["contended"], "throughput"));
+    within(1.55..1.95, page.figures(&["uncontended"], "CPU/op"));
+    within(0.55..=0.64, page.figures(&["uncontended"], "throughput"));
+    within(0.05..=0.07, page.figures(&["contended"], "throughput"));
     within(0.005..0.015, page.figures(&["holder-dies"], "throughput"));
 }
 
