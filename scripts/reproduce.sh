@@ -28,6 +28,7 @@ published=(
     'run groups --system raft,pbft,gossip --groups 1,2,4 --key-distribution uniform --repeats 4'
     'run gossip --cells spread,loss,partition'
     'run gossip-worlds'
+    'run crdts'
     'run clock'
     'run endurance'
     'predict processors --cluster reference'

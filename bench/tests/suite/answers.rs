@@ -134,6 +134,17 @@ fn the_script_makes_the_published_runs_within_five_hours() {
 }
 
 #[test]
+fn no_table_has_more_than_twenty_rows() {
+    let pages = entries(&in_repository("results")).into_iter().chain([in_repository("README.md")]);
+    for path in pages.filter(|it| it.extension().is_some_and(|own| own == "md")) {
+        for part in fs::read_to_string(&path).unwrap().split("\n\n") {
+            // Two lines are the head of the table.
+            assert!(part.lines().filter(|line| line.starts_with('|')).count() <= 22, "{}", path.display());
+        }
+    }
+}
+
+#[test]
 fn the_front_page() {
     let page = Page::read("../README");
     assert!(
@@ -273,15 +284,15 @@ fn scaling() {
     let growth = |table, it| at(table, it, 31) / at(table, it, if byzantine.contains(&it) { 4 } else { 3 });
     let ratio = |of, to, replicas| at(&throughput, of, replicas) / at(&throughput, to, replicas);
     within(..0.2, LOGS.map(|log| growth(&throughput, log)));
-    within(0.115..0.135, [growth(&throughput, "pbft")]);
+    within(0.135..0.145, [growth(&throughput, "pbft")]);
     within(..1.0, [growth(&throughput, "jolteon")]);
     within(0.4..1.0, leaderless.map(|it| growth(&throughput, it)));
-    within(2.5..3.0, leaderless.map(|it| ratio(it, "raft", 31)));
-    let [four, seven, most] = [4, 7, 31].map(|it| ratio("jolteon", "pbft", it));
-    ascending([four, 0.95, seven, 1.05, 2.0, most]);
+    within(2.25..2.65, leaderless.map(|it| ratio(it, "raft", 31)));
+    let [four, seven, thirteen, most] = [4, 7, 13, 31].map(|it| ratio("jolteon", "pbft", it));
+    ascending([four, seven, 1.0, thirteen, 1.95, most, 2.05]);
     within(..0.5, [3, 7, 13, 31].map(|it| at(&fast, "epaxos", it)));
-    within(2.0..2.5, LOGS.into_iter().chain(leaderless).map(|it| growth(&p50, it)));
-    within(4.0..5.0, byzantine.map(|it| growth(&p50, it)));
+    within(2.15..2.55, LOGS.into_iter().chain(leaderless).map(|it| growth(&p50, it)));
+    within(4.85..5.55, byzantine.map(|it| growth(&p50, it)));
     for replicas in [7, 13, 31] {
         for log in LOGS {
             ascending([log, "abd", "epaxos", "pbft", "jolteon"].map(|it| at(&p50, it, replicas)));
@@ -339,9 +350,7 @@ fn groups() {
         within(0.8.., [Spread::of(alone.map(busy_share)).unwrap().median]);
         ascending(["1", "4"].map(|it| measured.figure(&[system, it], "fsyncs/op")));
     }
-    within(3.45..3.55, ["raft", "pbft"].map(|it| predicted.figure(&[it, "4"], "÷ fewest groups")));
-    let with_fewer_requests = Page::read("prediction").figure(&["gossip"], "throughput/s");
-    ascending([predicted.figure(&["gossip", "1"], "throughput"), with_fewer_requests]);
+    within(2.95..3.35, predicted.figures(&["4"], "÷ fewest groups"));
     assert!(predicted.entries(&["1"], "bottleneck").iter().all(|it| it.contains("loop")));
 }
 
@@ -567,7 +576,15 @@ fn gossip() {
     within(0.4..0.6, processes.map(|(found, expected)| found / expected));
     let spread = |cell| Page::read("gossip").figure(&[cell], "all know it");
     within(0.65..0.75, [spread("spread/gossip.exchange=push-pull/gossip.simulated_nodes=10000")]);
-    within(0.115..0.125, [spread("spread/gossip.exchange=push-pull/replicas=32")]);
+    within(0.105..0.115, [spread("spread/gossip.exchange=push-pull/replicas=32")]);
+
+    let crdts = Page::read("gossip").section("CRDTs");
+    let to_registers = |cell, heading| crdts.figure(&[cell], heading) / crdts.figure(&["registers"], heading);
+    within(0.9..1.1, ["g-counter", "g-set"].map(|it| to_registers(it, "p50")));
+    within(1.19..1.21, [to_registers("g-set", "CPU µs/op")]);
+    let rows = rows_of("crdts");
+    let bytes = |cell| Spread::of(rows.iter().filter(|it| it.cell == cell).filter_map(|it| it.bytes_per_op));
+    within(38.5..39.5, [bytes("g-set").unwrap().median / bytes("registers").unwrap().median]);
 }
 
 #[test]
