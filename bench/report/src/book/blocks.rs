@@ -202,7 +202,9 @@ impl Document<'_> {
             _ => String::new(),
         };
         let (table, figures) = self.table(words, run, cells)?;
-        let table = without_empty_columns(table);
+        // Settings are compared with each other, so a metric that most of them lack is left out.
+        let values_min = if words[0] == "settings" { table.rows.len().div_ceil(2) } else { 1 };
+        let table = without_sparse_columns(table, values_min);
         let table = Layout { caption: figures.sentence(&table, cells), ..table };
         let table = if words[0] == "ranking" { markdown::wide_table(table) } else { markdown::table(&table) };
         Ok(format!("{chart}{table}{}\n", caption::source(cells, &self.link_to(run, CELLS_FILE))))
@@ -303,10 +305,11 @@ impl Document<'_> {
     }
 }
 
-/// The table without the columns in which no row has a value, such as a quantile with too few samples.
-fn without_empty_columns(mut table: Layout) -> Layout {
+/// The table without the columns that have fewer than `values_min` values, such as a quantile with too few samples.
+fn without_sparse_columns(mut table: Layout, values_min: usize) -> Layout {
     for column in (0..table.headings.len()).rev() {
-        if !table.rows.is_empty() && table.rows.iter().all(|row| row[column].value == ABSENT) {
+        let values = table.rows.iter().filter(|row| row[column].value != ABSENT).count();
+        if !table.rows.is_empty() && values < values_min {
             table.headings.remove(column);
             table.rows.iter_mut().for_each(|row| _ = row.remove(column));
         }
