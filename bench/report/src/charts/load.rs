@@ -33,8 +33,9 @@ const LATENCY_NS_MAX: f64 = 1e9;
 const LABELLED_MAX: usize = 6;
 /// The factor by which its axis exceeds the highest rate, to hold these names.
 const LABEL_ROOM: f64 = 1.6;
-/// The share of its cores' time above which a host counts as full. Open loops near their capacity use about 95 %.
-const FULL_SHARE: f64 = 0.85;
+/// The share of its cores' time, with other programs and CPU steal, above which a host counts as full. Open loops near their capacity use
+/// 85 to 95 %.
+const FULL_SHARE: f64 = 0.8;
 
 /// The 99th percentiles of the systems whose rates vary, with a row for each rate. `None` if there are none.
 pub fn layout(cells: &[Cell]) -> Option<Layout> {
@@ -145,7 +146,9 @@ pub(crate) fn published(cells: &[Cell], latencies: &Latencies) -> Option<String>
 /// The lowest rate from which on every curve had full cores. There, a latency shows the wait for a core more than the protocol.
 fn full_from_per_s(lines: &[Line<'_>]) -> Option<f64> {
     let is_full = |point: &&Point<'_>| {
-        let shares = point.cells.iter().filter_map(|cell| Extras::of(cell).busiest.machine);
+        let shares = point.cells.iter().filter_map(|cell| {
+            Some(Extras::of(cell).busiest.machine? + cell.interference.foreign_share.unwrap_or(0.0))
+        });
         Spread::of(shares).is_some_and(|it| it.median > FULL_SHARE)
     };
     let mut from_per_s = None;
@@ -257,12 +260,14 @@ mod tests {
                 let mut extras = Extras::default();
                 extras.busiest.machine = Some(share);
                 extras.store(cell);
+                cell.interference.foreign_share = Some(0.05);
             }
             full_from_per_s(&lines(&cells, Metric::P99))
         };
         assert_eq!(from([0.4, 0.9, 0.9, 0.9]), Some(4e3));
         assert_eq!(from([0.9, 0.9, 0.4, 0.9]), Some(2e3));
         assert_eq!(from([0.9, 0.4, 0.9, 0.9]), None);
+        assert_eq!(from([0.73, 0.77, 0.9, 0.9]), Some(4e3), "other programs count");
     }
 
     #[test]
