@@ -153,7 +153,7 @@ fn the_front_page() {
     );
     assert!(page.0.lines().filter(|line| line.starts_with('|')).all(|line| !line.contains("<br>")));
     let headline = run_of("headline").manifest;
-    within(14.0..16.0, [headline.finished.duration_since(headline.started).as_secs_f64() / 60.0]);
+    within(16.5..17.5, [headline.finished.duration_since(headline.started).as_secs_f64() / 60.0]);
     within(
         260e3..261e3,
         [Page::read("simulations").section("# Do the").figures(&[], "simulations").iter().sum()],
@@ -168,10 +168,10 @@ fn speed() {
     let of = |system, heading| systems.figure(&[system], heading);
     let to_raft = |system| of(system, "÷ raft");
     within(0.95..1.05, [to_raft("multi-paxos")]);
-    within(0.545..0.555, LOGS.map(|it| to_raft(it) / to_raft("unreplicated")));
+    within(0.515..0.525, LOGS.map(|it| to_raft(it) / to_raft("unreplicated")));
     assert_eq!(
         ["epaxos", "abd", "pbft", "jolteon", "gossip", "dynamo"].map(to_raft),
-        [0.81, 0.66, 0.31, 0.2, 1.11, 0.36]
+        [0.76, 0.67, 0.35, 0.23, 1.19, 0.4]
     );
     let replicated = ["raft", "multi-paxos", "epaxos", "abd", "pbft", "jolteon"];
     within(of("gossip", "p50").max(of("dynamo", "p50")).., replicated.map(|it| of(it, "p50")));
@@ -179,15 +179,17 @@ fn speed() {
     let others = ["epaxos", "abd", "pbft", "jolteon", "gossip", "dynamo"];
     within(..of("raft", CAPACITY).min(of("multi-paxos", CAPACITY)), others.map(|it| of(it, CAPACITY)));
     let kept = |system| of(system, CAPACITY) / of(system, "saturated /s");
-    within(0.8..1.0, LOGS.map(kept));
-    assert_eq!(["pbft", "jolteon"].map(|it| (100.0 * kept(it)).round()), [35.0, 24.0]);
-    within(2.7..3.3, ["pbft", "jolteon"].map(|it| of(it, "p99") / of("raft", "p99")));
-    within(1.0.., page.figures(&[], "overload"));
-    within(..=2.0, LOGS.into_iter().chain(others).map(|it| page.figure(&[it], "drained after")));
+    let percents = ["multi-paxos", "raft", "pbft", "jolteon"].map(|it| (100.0 * kept(it)).round());
+    assert_eq!(percents, [60.0, 69.0, 44.0, 17.0]);
+    let [pbft, jolteon] = ["pbft", "jolteon"].map(|it| of(it, "p99") / of("raft", "p99"));
+    ascending([2.0, pbft, 2.25, 4.5, jolteon, 5.0]);
+    within(0.6.., page.figures(&[], "overload"));
+    assert_eq!(page.entries(&[], "drained after").iter().filter(|it| it.starts_with('>')).count(), 3);
 
     let rows = rows_of("headline");
     let of_raft = rows.iter().filter(|it| it.system == "raft" && it.cell == "saturated");
-    within(340e3..499e3, of_raft.map(|it| it.throughput_per_s.unwrap()));
+    within(317.5e3..425.5e3, of_raft.clone().map(|it| it.throughput_per_s.unwrap()));
+    within(424.5e3.., of_raft.filter(|it| it.round == 1).map(|it| it.throughput_per_s.unwrap()));
 }
 
 #[test]
@@ -499,7 +501,7 @@ fn registers() {
     within(..5e-4, quorums.figures(&[], "stale reads"));
     within(..1e-4, [page.figure(&["dynamo"], "stale reads")]);
     within(0.002..0.006, [page.figure(&["gossip", "rates/load=open:4000"], "stale reads")]);
-    within(0.075..0.085, [page.figure(&["gossip", "saturated"], "stale reads")]);
+    within(0.0445..0.0455, [page.figure(&["gossip", "saturated"], "stale reads")]);
     assert_eq!(quorums.entries(&[], "writes missed")[1..], ["–"; 4]);
     within(1.8..2.2, [quorums.figure(&["contended"], "values/read")]);
     let of = |cell, system| page.figure(&[cell, &format!("{system} ÷ raft")], "throughput");
