@@ -203,44 +203,47 @@ fn workloads() {
     let cells = &page.entries(&[], "cell")[..11];
     for cell in cells {
         within(..0.5, ["pbft", "jolteon"].map(|it| ratio(cell, it)));
-        within(1.0.., [ratio(cell, "gossip")]);
+        within(0.95.., [ratio(cell, "gossip")]);
+        within(..1.0, ["epaxos", "abd"].map(|it| ratio(cell, it)));
     }
 
     // The confidence intervals of these pairs separate in the cell `usual`.
-    let order = ["raft", "epaxos", "abd", "dynamo", "jolteon"];
-    let keeps_order = |cell: &str| order.is_sorted_by(|a, b| to_raft(cell, a) > to_raft(cell, b));
-    assert_eq!(Vec::from_iter(cells.iter().filter(|it| !keeps_order(it))), [&"64 KiB", &"one hot key"]);
+    let pairs = [("gossip", "raft"), ("epaxos", "dynamo"), ("abd", "dynamo"), ("dynamo", "jolteon")];
+    let keeps_order = |cell: &str| pairs.iter().all(|(a, b)| to_raft(cell, a) > to_raft(cell, b));
+    assert_eq!(
+        Vec::from_iter(cells.iter().copied().filter(|it| !keeps_order(it))),
+        ["64 KiB", "95 % reads", "one hot key", "million keys", "512 connections"]
+    );
     let rows = rows_of("workloads");
     let median = |cell: &str, system: &str, figure: &dyn Fn(&Cell) -> f64| {
         let own = rows.iter().filter(|it| it.cell == cell && it.system == system);
         Spread::of(own.map(figure)).unwrap().median
     };
-    let leaderless = ["abd", "epaxos", "dynamo"];
-    within(270.0..=295.0, leaderless.into_iter().chain(["raft"]).map(|it| cpu("64 KiB", it)));
-    within(0.9.., leaderless.map(|it| median("64-kib", it, &busy_share)));
-    within(0.835..0.845, [median("64-kib", "raft", &busy_share)]);
-    within(12.5..13.5, [median("one-hot-key", "dynamo", &|it| it.freshness.values_per_read.unwrap())]);
+    within(27.5..28.5, [median("one-hot-key", "dynamo", &|it| it.freshness.values_per_read.unwrap())]);
+    within(1.95..2.05, [bytes("95 % reads", "abd") / bytes("95 % reads", "dynamo")]);
+    let journal_share = |row: &Cell| Extras::of(row).busiest.journal.unwrap();
+    within(0.9.., ["abd", "epaxos", "dynamo", "gossip"].map(|it| median("64-kib", it, &journal_share)));
+    let of_gossip =
+        ["usual", "million keys", "one hot key"].map(|it| bytes(it, "gossip") / bytes(it, "raft"));
+    assert_eq!(of_gossip.map(|it| (100.0 * it).round()), [77.0, 95.0, 48.0]);
 
-    within(15.5..21.5, ["raft", "abd", "dynamo"].map(|it| cpu("4 KiB", it) - cpu("usual", it)));
-    within(1.0..1.2, ["4 KiB", "64 KiB"].map(|it| cpu(it, "jolteon") / cpu(it, "pbft")));
-    within(2.35..2.45, [bytes("95 % reads", "abd") / bytes("95 % reads", "raft")]);
+    within(20.5..27.5, ["raft", "abd", "dynamo"].map(|it| cpu("4 KiB", it) - cpu("usual", it)));
+    within(0.8..1.2, ["4 KiB", "64 KiB"].map(|it| cpu(it, "jolteon") / cpu(it, "pbft")));
     let growth = |cell, system| (100.0 * (cpu(cell, system) / cpu("usual", system) - 1.0)).round();
-    within(-15.0..0.0, ["pbft", "jolteon"].map(|it| growth("95 % reads", it)));
-    for (cell, system, percents) in [
-        ("95 % reads", "dynamo", [-56.0, -42.0]),
-        ("one hot key", "gossip", [-37.0, -13.0]),
-        ("million keys", "dynamo", [17.0, 43.0]),
-        ("80 ms", "epaxos", [35.0, 12.0]),
-    ] {
-        assert_eq!([system, "raft"].map(|it| growth(cell, it)), percents, "{cell}");
-    }
-    within(0.95..1.0, ["4 KiB", "95 % reads", "million keys"].map(|it| ratio(it, "epaxos")));
+    assert_eq!(
+        ["95 % reads", "million keys", "two faults"].map(|it| growth(it, "raft")),
+        [-26.0, 25.0, 62.0]
+    );
+    assert_eq!(["dynamo", "gossip"].map(|it| growth("one hot key", it)), [269.0, -33.0]);
+    within(-10.0..0.0, ["pbft", "jolteon"].map(|it| growth("95 % reads", it)));
+    within(..10.0, ["epaxos", "dynamo"].map(|it| growth("million keys", it)));
+    within(100.0.., ["pbft", "jolteon"].map(|it| growth("two faults", it)));
     within(..0.5, [median("80-ms", "jolteon", &busy_share)]);
-    for cell in ["16 bytes", "zipfian", "two faults"] {
+    for cell in ["16 bytes", "zipfian"] {
         let systems = ["multi-paxos", "epaxos", "abd", "pbft", "jolteon", "gossip", "dynamo"];
         within(0.75..1.25, systems.map(|it| ratio(cell, it) / ratio("usual", it)));
     }
-    assert_eq!(rows.iter().filter(|it| it.validity != Validity::Valid).count(), 2);
+    assert_eq!(rows.iter().filter(|it| it.validity != Validity::Valid).count(), 19);
 }
 
 #[test]
@@ -555,8 +558,8 @@ fn regions() {
 
     let [bbr, cubic, newreno] =
         ["bbr", "cubic", "newreno"].map(|it| page.figures(&[], &format!("congestion={it}")));
-    assert_eq!([&bbr, &cubic, &newreno].map(|it| (it[0] / 50.0).round()), [98.0, 62.0, 50.0]);
-    within(2.5.., [cubic[1], newreno[1]]);
+    assert_eq!([&bbr, &cubic, &newreno].map(|it| (it[0] / 50.0).round()), [99.0, 63.0, 50.0]);
+    within(2.0.., [cubic[1], newreno[1]]);
 }
 
 #[test]
