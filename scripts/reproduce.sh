@@ -29,8 +29,8 @@ published=(
     'run gossip --cells spread,loss,partition'
     'run gossip-worlds'
     'run crdts'
-    'run clock'
-    'run endurance'
+    'run clock --measure 16s'
+    'run endurance --system raft,pbft'
     'predict processors --cluster reference'
     'predict scaling --cluster reference'
     'predict groups --cluster reference --system raft,pbft,gossip --groups 1,2,4 --key-distribution uniform --load closed:8192 --warmup 300ms --measure 1s --repeats 4'
@@ -46,7 +46,7 @@ usage: scripts/reproduce.sh [--predict] [PLAN...]
 
 Builds qlab, tests this host machine, runs plans as they were published, and updates the generated tables.
 PLAN is the name of a plan (quick, floor) or the path of a .toml file. Without one, all published runs are made.
-On two cores, their times add up to about four and a half hours, without the repeats of rejected runs.
+On two cores, their times add up to about four hours, without the repeats of rejected runs.
 
   --predict  predict PLAN for a machine each, as the plan PLAN-predicted-reference
   QLAB       in the environment: the path of a qlab that is already built

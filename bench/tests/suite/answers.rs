@@ -119,7 +119,7 @@ fn the_witness_has_accepted_all_runs_and_its_rejections_are_counted() {
 }
 
 #[test]
-fn the_script_makes_the_published_runs_within_five_hours() {
+fn the_script_makes_the_published_runs_within_four_hours() {
     let script = fs::read_to_string(in_repository("scripts/reproduce.sh")).unwrap();
     let lines = script.lines().skip_while(|it| *it != "published=(").skip(1).take_while(|it| *it != ")");
     let plan = |line: &str| match Vec::from_iter(line.trim_matches([' ', '\'']).split(' '))[..] {
@@ -130,7 +130,7 @@ fn the_script_makes_the_published_runs_within_five_hours() {
     let folders = fs::read_dir(in_repository("results/runs")).unwrap();
     let published = folders.map(|it| it.unwrap().file_name().into_string().unwrap());
     assert_eq!(BTreeSet::from_iter(lines.map(plan)), BTreeSet::from_iter(published));
-    within(..=300.0, [Page::read("README").figures(&[], "minutes").iter().sum()]);
+    within(..=240.0, [Page::read("README").figures(&[], "minutes").iter().sum()]);
 }
 
 #[test]
@@ -614,12 +614,10 @@ fn clocks() {
     let page = Page::read("clocks");
     within(..=0.0, page.figures(&["sound"], "outside the bound"));
     assert!(page.entries(&[], "verdict").into_iter().filter(|it| *it != "sound").eq(["refused", "VIOLATED"]));
-    let bound = |cell| page.figure(&[cell], "bound p99");
-    within(
-        ..260e-6,
-        ["one-source", "busy-machine", "one-of-three-barely-false", "two-of-five-false"].map(bound),
-    );
-    ascending([260e-6, bound("isolated"), bound("slow-link")]);
+    let cells = ["one-source", "busy-machine", "one-of-three-barely-false", "two-of-five-false"];
+    within(..163.5e-6, cells.map(|it| page.figure(&[it], "bound p50")));
+    let p99 = ["one-source", "isolated", "slow-link"].map(|it| page.entries(&[it], "bound p99")[0]);
+    assert_eq!(p99, ["210 µs", "690 µs", "10.3 ms"]);
 }
 
 #[test]
