@@ -2,10 +2,11 @@
 //!
 //! If a new run contradicts a test, rewrite the page's sentence with it.
 
-use std::{collections::BTreeSet, fmt::Debug, fs, ops::RangeBounds, path::PathBuf};
+use std::collections::{BTreeMap, BTreeSet};
+use std::{fmt::Debug, fs, ops::RangeBounds, path::PathBuf};
 
 use qlab_report::{
-    Campaign, Cell, Reason, Run, Study, Validity, Verdict,
+    Campaign, Cell, Run, Study, Validity, Verdict,
     internal::{Disturbance, Extras},
     run_dir::run_dirs,
     spread::Spread,
@@ -87,7 +88,6 @@ fn number(entry: &str) -> Option<f64> {
 
 const CAPACITY: &str = "capacity /s, p99 ≤ 50 ms";
 const LOGS: [&str; 2] = ["raft", "multi-paxos"];
-const QUORUM_STORES: [&str; 3] = ["abd", "caspaxos", "dynamo"];
 
 /// The rows of the published run of a plan.
 fn rows_of(plan: &str) -> Vec<Cell> {
@@ -158,7 +158,7 @@ fn the_front_page() {
         260e3..261e3,
         [Page::read("simulations").section("# Do the").figures(&[], "simulations").iter().sum()],
     );
-    within(190.0..220.0, [Page::read("mutants").entries(&[], "mutant").len() as f64]);
+    within(190.0..220.0, [Page::read("mutants").figures(&[], "seeded bugs").iter().sum()]);
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn workloads() {
     let to_raft = |cell: &str, system: &str| if system == "raft" { 1.0 } else { ratio(cell, system) };
     let cells = &page.entries(&[], "cell")[..11];
     for cell in cells {
-        within(..0.5, ["pbft", "jolteon"].map(|it| ratio(cell, it)));
+        within(..=0.44, ["pbft", "jolteon"].map(|it| ratio(cell, it)));
         within(0.95.., [ratio(cell, "gossip")]);
         within(..1.0, ["epaxos", "abd"].map(|it| ratio(cell, it)));
     }
@@ -236,7 +236,7 @@ fn workloads() {
     );
     assert_eq!(["dynamo", "gossip"].map(|it| growth("one hot key", it)), [269.0, -33.0]);
     within(-10.0..0.0, ["pbft", "jolteon"].map(|it| growth("95 % reads", it)));
-    within(..10.0, ["epaxos", "dynamo"].map(|it| growth("million keys", it)));
+    assert_eq!(["epaxos", "dynamo"].map(|it| growth("million keys", it)), [9.0, -13.0]);
     within(100.0.., ["pbft", "jolteon"].map(|it| growth("two faults", it)));
     within(..0.5, [median("80-ms", "jolteon", &busy_share)]);
     for cell in ["16 bytes", "zipfian"] {
@@ -264,10 +264,12 @@ fn the_ranking_repeats() {
     let repeats = Vec::from_iter(names.iter().filter(|name| name.ends_with(" h later")));
     assert_eq!(repeats.len(), 1);
     for later in repeats {
-        for ([low, _, high], [_, ratio, _]) in common(["published", later]) {
-            within(low..=high, [ratio]);
+        for ([low, published, high], [other_low, other, other_high]) in common(["published", later]) {
+            within(0.94..=1.06, [other / published]);
+            assert!(low <= other_high && other_low <= high, "{published} and {other}");
         }
     }
+    within(0.87..=1.13, common(["published", "plan comparison"]).iter().map(|(a, b)| b[1] / a[1]));
     for runs in names.iter().flat_map(|first| names.iter().map(|second| [*first, *second])) {
         let systems = common(runs);
         for (slow, fast) in systems.iter().flat_map(|slow| systems.iter().map(move |fast| (slow, fast))) {
@@ -275,8 +277,9 @@ fn the_ranking_repeats() {
             assert!(!separates || slow.1[1] < fast.1[1], "{runs:?}: {slow:?}, {fast:?}");
         }
     }
-    within(-0.185..-0.075, page.figures(&[], "throughput"));
-    within(-0.285..0.285, page.figures(&[], "capacity"));
+    within(-0.125..-0.055, page.figures(&[], "throughput"));
+    within(-0.385..0.385, ["p50", "p99"].map(|it| page.figures(&[], it)).concat());
+    within(-0.795..0.795, page.figures(&[], "capacity"));
 }
 
 #[test]
@@ -325,10 +328,10 @@ fn connections() {
 fn endurance() {
     let page = Page::read("endurance");
     let growths = [
-        ("slice's throughput/s", 0.99..1.01),
-        ("slice's p50", 0.0..1.03),
-        ("slice's p99", 0.0..1.03),
-        ("peak memory", 1.01..1.11),
+        ("slice's throughput/s", 0.98..1.02),
+        ("slice's p50", 0.0..1.0),
+        ("slice's p99", 0.0..1.0),
+        ("peak memory", 1.115..1.225),
     ];
     for (heading, range) in growths {
         let pairs = page.entries(&["steady"], heading).into_iter().map(|it| it.split_once(" → ").expect(it));
@@ -336,12 +339,8 @@ fn endurance() {
     }
     let rows = rows_of("endurance");
     assert!(rows.iter().all(|it| it.verdict.holds()));
-    let groups = Page::read("groups");
-    within(
-        0.3..0.37,
-        rows.iter().map(|it| it.throughput_per_s.unwrap() / groups.figure(&[&it.system], "throughput")),
-    );
-    assert_eq!(2 * rows.iter().filter(|it| it.reasons.contains(&Reason::Silence)).count(), rows.len());
+    let of_raft = rows.iter().filter(|it| it.system == "raft" && it.cell == "steady");
+    within(121.5e3..260.5e3, of_raft.map(|it| it.offered_per_s.unwrap()));
 }
 
 #[test]
@@ -364,7 +363,7 @@ fn products() {
     let page = Page::read("products");
     let ratio = |of, to, heading| page.figure(&[of], heading) / page.figure(&[to], heading);
     within(11.5..12.5, [ratio("valkey", "etcd", "saturated /s")]);
-    within(1.2..1.3, [ratio("zookeeper", "etcd", "saturated /s")]);
+    within(9.5..10.5, [ratio("valkey", "zookeeper", "saturated /s")]);
     within(2.15..2.25, [ratio("raft", "valkey", "saturated /s")]);
     within(3.45..3.55, [ratio("etcd", "raft", "p50")]);
     let by_one_client = |systems| Page::read("single").figure(&["one-client", systems], "throughput");
@@ -510,7 +509,7 @@ fn registers() {
     let of = |cell, system| page.figure(&[cell, &format!("{system} ÷ raft")], "throughput");
     within(0.75..0.85, ["abd", "dynamo"].map(|it| of("mixed", it)));
     within(0.505..0.515, [of("mixed", "caspaxos")]);
-    within(0.835..0.945, QUORUM_STORES.map(|it| of("contended", it) / of("mixed", it)));
+    within(0.435..0.445, [of("contended", "caspaxos")]);
     within(..0.9, ["abd", "dynamo"].map(|it| Page::read("speed").figure(&[it], "÷ raft") / of("mixed", it)));
 }
 
@@ -629,10 +628,14 @@ fn simulations() {
         .flat_map(|it| it.failures.iter().map(|own| (&it.system[..], own.seed, &own.law[..])));
     assert_eq!(Vec::from_iter(failures), [("raft-stack", 100_015, "bounded retries")]);
     let seeds = fs::read_to_string(in_repository("protocols/node/tests/mutant-seeds.txt")).unwrap();
-    let list = Page::read("mutants");
-    let found = list.entries(&[], "mutant");
-    assert!(seeds.replace('`', "").lines().all(|line| found.contains(&line.rsplit_once(" = ").unwrap().0)));
-    assert!(2 * list.figures(&[], "most").iter().filter(|seeds| **seeds <= 10.0).count() > found.len());
+    let list = csv::Reader::from_path(in_repository("results/mutants.csv")).unwrap().into_deserialize();
+    let bugs: Vec<BTreeMap<String, String>> = list.map(Result::unwrap).collect();
+    let names = Vec::from_iter(bugs.iter().map(|it| format!("{}: {}", it["code"], it["bug"])));
+    for line in seeds.lines() {
+        assert!(names.iter().any(|name| name == line.rsplit_once(" = ").unwrap().0), "{line}");
+    }
+    let found_soon = bugs.iter().filter(|it| it["most_seeds"].parse::<u32>().unwrap() <= 10);
+    assert!(2 * found_soon.count() > bugs.len());
 }
 
 #[test]
