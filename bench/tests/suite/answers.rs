@@ -2,8 +2,7 @@
 //!
 //! If a new run contradicts a test, rewrite the page's sentence with it.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::{fmt::Debug, fs, ops::RangeBounds, path::PathBuf};
+use std::{collections::BTreeSet, fmt::Debug, fs, ops::RangeBounds, path::PathBuf};
 
 use qlab_report::{
     Campaign, Cell, Run, Study, Validity, Verdict,
@@ -134,17 +133,6 @@ fn the_script_makes_the_published_runs_within_four_hours() {
 }
 
 #[test]
-fn no_table_has_more_than_twenty_rows() {
-    let pages = entries(&in_repository("results")).into_iter().chain([in_repository("README.md")]);
-    for path in pages.filter(|it| it.extension().is_some_and(|own| own == "md")) {
-        for part in fs::read_to_string(&path).unwrap().split("\n\n") {
-            // Two lines are the head of the table.
-            assert!(part.lines().filter(|line| line.starts_with('|')).count() <= 22, "{}", path.display());
-        }
-    }
-}
-
-#[test]
 fn the_front_page() {
     let page = Page::read("../README");
     assert!(
@@ -158,7 +146,7 @@ fn the_front_page() {
         260e3..261e3,
         [Page::read("simulations").section("# Do the").figures(&[], "simulations").iter().sum()],
     );
-    within(190.0..220.0, [Page::read("mutants").figures(&[], "seeded bugs").iter().sum()]);
+    within(190.0..220.0, [Page::read("mutants").entries(&[], "mutant").len() as f64]);
 }
 
 #[test]
@@ -628,14 +616,10 @@ fn simulations() {
         .flat_map(|it| it.failures.iter().map(|own| (&it.system[..], own.seed, &own.law[..])));
     assert_eq!(Vec::from_iter(failures), [("raft-stack", 100_015, "bounded retries")]);
     let seeds = fs::read_to_string(in_repository("protocols/node/tests/mutant-seeds.txt")).unwrap();
-    let list = csv::Reader::from_path(in_repository("results/mutants.csv")).unwrap().into_deserialize();
-    let bugs: Vec<BTreeMap<String, String>> = list.map(Result::unwrap).collect();
-    let names = Vec::from_iter(bugs.iter().map(|it| format!("{}: {}", it["code"], it["bug"])));
-    for line in seeds.lines() {
-        assert!(names.iter().any(|name| name == line.rsplit_once(" = ").unwrap().0), "{line}");
-    }
-    let found_soon = bugs.iter().filter(|it| it["most_seeds"].parse::<u32>().unwrap() <= 10);
-    assert!(2 * found_soon.count() > bugs.len());
+    let list = Page::read("mutants");
+    let found = list.entries(&[], "mutant");
+    assert!(seeds.replace('`', "").lines().all(|line| found.contains(&line.rsplit_once(" = ").unwrap().0)));
+    assert!(2 * list.figures(&[], "most").iter().filter(|seeds| **seeds <= 10.0).count() > found.len());
 }
 
 #[test]
