@@ -171,8 +171,11 @@ fn speed() {
     assert_eq!(percents, [60.0, 69.0, 44.0, 17.0]);
     let [pbft, jolteon] = ["pbft", "jolteon"].map(|it| of(it, "p99") / of("raft", "p99"));
     ascending([2.0, pbft, 2.25, 4.5, jolteon, 5.0]);
-    within(0.6.., page.figures(&[], "overload"));
-    assert_eq!(page.entries(&[], "drained after").iter().filter(|it| it.starts_with('>')).count(), 3);
+    within(0.66.., page.figures(&[], "overload"));
+    for system in ["unreplicated"].into_iter().chain(LOGS).chain(others) {
+        let is_cut_off = page.entries(&[system], "drained after")[0].starts_with('>');
+        assert_eq!(is_cut_off, ["unreplicated", "multi-paxos", "abd"].contains(&system), "{system}");
+    }
 
     let rows = rows_of("headline");
     let of_raft = rows.iter().filter(|it| it.system == "raft" && it.cell == "saturated");
@@ -191,7 +194,7 @@ fn workloads() {
     let cells = &page.entries(&[], "cell")[..11];
     for cell in cells {
         within(..=0.44, ["pbft", "jolteon"].map(|it| ratio(cell, it)));
-        within(0.95.., [ratio(cell, "gossip")]);
+        within(0.97.., [ratio(cell, "gossip")]);
         within(..1.0, ["epaxos", "abd"].map(|it| ratio(cell, it)));
     }
 
@@ -316,7 +319,7 @@ fn connections() {
 fn endurance() {
     let page = Page::read("endurance");
     let growths = [
-        ("slice's throughput/s", 0.98..1.02),
+        ("slice's throughput/s", 0.98..1.01),
         ("slice's p50", 0.0..1.0),
         ("slice's p99", 0.0..1.0),
         ("peak memory", 1.115..1.225),
