@@ -81,10 +81,14 @@ pub(crate) fn simulate(
     dir: &Path,
     interrupt: &Interrupt,
 ) -> anyhow::Result<Simulation> {
+    simulate_alone(&Conditions::draw(system, seed)?, dir, interrupt)
+}
+
+fn simulate_alone(conditions: &Conditions, dir: &Path, interrupt: &Interrupt) -> anyhow::Result<Simulation> {
     // The checker divides its memory among the threads of its pool, whose number must not vary. And while it
     // waits, a shared pool would begin another seed on this thread, inside this one's model.
     let pool = rayon::ThreadPoolBuilder::new().num_threads(1).stack_size(STACK_BYTES).build()?;
-    pool.install(|| simulate_under(&Conditions::draw(system, seed)?, dir, interrupt))
+    pool.install(|| simulate_under(conditions, dir, interrupt))
 }
 
 fn simulate_under(conditions: &Conditions, dir: &Path, interrupt: &Interrupt) -> anyhow::Result<Simulation> {
