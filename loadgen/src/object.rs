@@ -1,9 +1,10 @@
 //! A load on one replicated object, such as a set. A read may return all of it, so answers are judged as they arrive.
 
 use std::fmt::Debug;
+use std::panic::RefUnwindSafe;
 
 /// Says what the writes of a load add, and takes the answers. Times are those of the monotonic clock.
-pub trait Object: Debug + Send + Sync {
+pub trait Object: Debug + Send + Sync + RefUnwindSafe {
     /// The key of all commands.
     fn key(&self) -> &[u8];
 
