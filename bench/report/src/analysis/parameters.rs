@@ -52,7 +52,8 @@ const PARAMETERS: &[Parameter] = &[
     Parameter {
         metric: metrics::FAULT_SCHEDULE,
         read: |cell, _| cell.fault_schedule.clone(),
-        caption: |it| format!("faults {it}"),
+        // The spaces let a long schedule wrap.
+        caption: |it| format!("faults {}", it.replace(',', ", ")),
     },
     Parameter { metric: metrics::REPLICA_SITES, read: switch, caption: |it| format!("replicas at {it}") },
     Parameter { metric: metrics::CLIENT_SITE, read: switch, caption: |it| format!("clients at {it}") },
