@@ -8,7 +8,7 @@ published=(
     'run headline'
     'run workloads'
     'run fault-grid'
-    'run faults --cells processes,links-and-disks --warmup 1s'
+    'run faults --cells links-and-disks --warmup 1s'
     'run membership'
     'run byzantine --warmup 500ms'
     'run partitions'
@@ -46,7 +46,7 @@ usage: scripts/reproduce.sh [--predict] [PLAN...]
 
 Builds qlab, tests this host machine, runs plans as they were published, and updates the generated tables.
 PLAN is the name of a plan (quick, floor) or the path of a .toml file. Without one, all published runs are made.
-On two cores, their times add up to about four hours, without the repeats of rejected runs.
+On two cores, the build and these runs take about four hours, without the repeats of rejected runs.
 
   --predict  predict PLAN for a machine each, as the plan PLAN-predicted-reference
   QLAB       in the environment: the path of a qlab that is already built

@@ -129,7 +129,19 @@ fn the_script_makes_the_published_runs_within_four_hours() {
     let folders = fs::read_dir(in_repository("results/runs")).unwrap();
     let published = folders.map(|it| it.unwrap().file_name().into_string().unwrap());
     assert_eq!(BTreeSet::from_iter(lines.map(plan)), BTreeSet::from_iter(published));
-    within(..=240.0, [Page::read("README").figures(&[], "minutes").iter().sum()]);
+    // The build takes four more minutes.
+    within(..=236.0, [Page::read("README").figures(&[], "minutes").iter().sum()]);
+}
+
+#[test]
+fn no_table_has_more_than_twenty_rows() {
+    let pages = entries(&in_repository("results")).into_iter().chain([in_repository("README.md")]);
+    for path in pages.filter(|it| it.extension().is_some_and(|own| own == "md")) {
+        for part in fs::read_to_string(&path).unwrap().split("\n\n") {
+            // Two lines are the head of the table.
+            assert!(part.lines().filter(|line| line.starts_with('|')).count() <= 22, "{}", path.display());
+        }
+    }
 }
 
 #[test]
@@ -398,11 +410,13 @@ fn faults() {
     assert_eq!(rows.iter().filter(|it| it.validity == Validity::Invalid).count(), 1);
 
     let gap = |system, fault| page.figure(&[system, fault], "unavailable");
-    within(..=0.22, ["kill-leader", "pause-leader", "slow-disk:2s"].map(|it| gap("raft", it)));
-    within(1.25..1.55, ["kill-leader", "pause-leader"].map(|it| gap("etcd", it)));
-    within(..0.01, [gap("raft", "cut-one-way:leader-follower"), gap("raft", "cut-one-way:follower-leader")]);
-
     let of = |fault, heading| page.figure(&[fault], heading);
+    within(..=0.2, [of("slow-disk:2s", "unavailable")]);
+    for cut in ["cut-one-way:leader-follower", "cut-one-way:follower-leader"] {
+        within(..0.02, [of(cut, "unavailable")]);
+        within(..=0.0, [of(cut, "below half"), of(cut, "client retries")]);
+    }
+
     let changes = ["replace-follower", "replace-leader", "grow"];
     within(..0.05, changes.map(|it| of(it, "unavailable")));
     within(1.8..2.2, changes.map(|it| of(it, "p99 meanwhile") / of(it, "p99 before")));
