@@ -599,18 +599,22 @@ fn gossip() {
 #[test]
 fn prediction() {
     let page = Page::read("prediction");
-    within(..15.0, page.figures(&["throughput: median error"], "found percent"));
+    within(..10.0, page.figures(&["throughput: median error"], "found percent"));
     within(..33.3, page.figures(&["throughput: error of nine in ten"], "found percent"));
     let median_error = |set| page.figure(&[set, "throughput: median error"], "found percent").round();
-    assert_eq!(["fixed", "drawn"].map(median_error), [9.0, 12.0]);
+    assert_eq!(["fixed", "drawn"].map(median_error), [8.0, 8.0]);
     within(..=0.0, page.figures(&["pairs 30 % apart: in the wrong order"], "found percent"));
-    assert_eq!(page.entries(&["NO"], "set"), ["drawn"; 3]);
+    assert_eq!(page.entries(&["NO"], "set"), ["drawn"]);
+    assert_eq!(page.figure(&["NO"], "found percent").round(), 31.0);
     let cases =
         Study::read(&entries(&in_repository("results/studies/prediction-cases"))[0]).unwrap().findings.rows;
     let all = |key: &str| Vec::from_iter(cases.iter().filter_map(|case| case[key].as_f64()));
     let (errors, tails) = (all("error_percent"), all("p99_error_percent"));
-    assert!(errors.iter().filter(|it| **it < 0.0).count() < errors.len() / 2);
-    assert_eq!((tails.iter().filter(|it| **it < -90.0).count(), tails.len()), (4, 53));
+    let too_low = |errors: &[f64]| (errors.iter().filter(|it| **it < 0.0).count(), errors.len());
+    assert_eq!([too_low(&errors), too_low(&tails)], [(32, 70), (52, 56)]);
+    within(-33.0..44.0, errors);
+    within(-34.5..750.0, all("p50_error_percent"));
+    within(-87.0.., tails);
 }
 
 #[test]
