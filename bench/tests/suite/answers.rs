@@ -2,7 +2,8 @@
 //!
 //! If a new run contradicts a test, rewrite the page's sentence with it.
 
-use std::{collections::BTreeSet, fmt::Debug, fs, ops::RangeBounds, path::PathBuf};
+use std::collections::{BTreeMap, BTreeSet};
+use std::{fmt::Debug, fs, ops::RangeBounds, path::PathBuf};
 
 use qlab_report::{
     Campaign, Cell, Run, Study, Validity, Verdict,
@@ -155,10 +156,10 @@ fn the_front_page() {
     let headline = run_of("headline").manifest;
     within(16.5..17.5, [headline.finished.duration_since(headline.started).as_secs_f64() / 60.0]);
     within(
-        260e3..261e3,
+        180e3..181e3,
         [Page::read("simulations").section("# Do the").figures(&[], "simulations").iter().sum()],
     );
-    within(190.0..220.0, [Page::read("mutants").entries(&[], "mutant").len() as f64]);
+    within(190.0..220.0, [Page::read("mutants").figures(&[], "seeded bugs").iter().sum()]);
 }
 
 #[test]
@@ -632,15 +633,18 @@ fn clocks() {
 fn simulations() {
     within(..=0.0, Page::read("simulations").section("# Do the").figures(&[], "invariants broken"));
     let campaigns = Campaign::read_all(&in_repository("results")).unwrap();
-    let failures = campaigns
-        .iter()
-        .flat_map(|it| it.failures.iter().map(|own| (&it.system[..], own.seed, &own.law[..])));
-    assert_eq!(Vec::from_iter(failures), [("raft-stack", 100_015, "bounded retries")]);
+    for campaign in &campaigns {
+        assert!(campaign.failures.is_empty(), "{}", campaign.system);
+    }
     let seeds = fs::read_to_string(in_repository("protocols/node/tests/mutant-seeds.txt")).unwrap();
-    let list = Page::read("mutants");
-    let found = list.entries(&[], "mutant");
-    assert!(seeds.replace('`', "").lines().all(|line| found.contains(&line.rsplit_once(" = ").unwrap().0)));
-    assert!(2 * list.figures(&[], "most").iter().filter(|seeds| **seeds <= 10.0).count() > found.len());
+    let list = csv::Reader::from_path(in_repository("results/mutants.csv")).unwrap().into_deserialize();
+    let bugs: Vec<BTreeMap<String, String>> = list.map(Result::unwrap).collect();
+    for line in seeds.lines() {
+        assert!(bugs.iter().any(|it| it["bug"] == line.rsplit_once(" = ").unwrap().0), "{line}");
+    }
+    let found_soon = bugs.iter().filter(|it| it["most_seeds"].parse::<u32>().unwrap() <= 10);
+    assert!(2 * found_soon.count() > bugs.len());
+    assert!(bugs.iter().filter(|it| it["is_cut_off"] == "true").map(|it| &it["system"]).eq(["raft", "abd"]));
 }
 
 #[test]

@@ -35,27 +35,34 @@ fn write_seeds(seeds: &Seeds) {
 }
 
 /// `qlab book` makes its table from this list.
-fn write_list(path: &Path, matrix: &Matrix) {
+fn write_list(path: &Path, matrices: &[(&str, Matrix)]) {
     let commit = Command::new("git").args(["rev-parse", "--short=8", "HEAD"]).output().unwrap().stdout;
-    let commit = String::from_utf8(commit).unwrap();
-    let mut list = "code,bug,found_by,faults,median_seeds,most_seeds,commit\n".to_owned();
-    for row in matrix.rows.lines() {
-        let entries = Vec::from_iter(row.trim_matches(['|', ' ']).split(" | "));
-        let [name, laws, faults, median, most] = entries[..] else { panic!("{row}") };
-        let (code, bug) = name.split_once(": ").expect(name);
-        let (bug, laws) = (bug.replace('"', "\"\""), laws.replace(',', ""));
-        list += &format!("{code},\"{bug}\",{laws},\"{faults}\",{median},{most},{}\n", commit.trim());
+    let commit = str::from_utf8(&commit).unwrap().trim();
+    let mut list = "system,bug,found_by,faults,median_seeds,most_seeds,is_cut_off,commit\n".to_owned();
+    for (system, matrix) in matrices {
+        for row in matrix.rows.lines() {
+            let entries = Vec::from_iter(row.trim_matches(['|', ' ']).split(" | "));
+            let [bug, laws, faults, median, most] = entries[..] else { panic!("{row}") };
+            let (bug, laws) = (bug.replace('"', "\"\""), laws.replace(',', ""));
+            // A search that reached its limit has that limit after a sign.
+            let is_cut_off = most.starts_with('>');
+            let [median, most] = [median, most].map(|seeds| seeds.trim_start_matches("> "));
+            list +=
+                &format!("{system},\"{bug}\",{laws},\"{faults}\",{median},{most},{is_cut_off},{commit}\n");
+        }
     }
     std::fs::write(path, list).expect("the file of MUTANTS_TABLE can be written");
 }
 
-fn search<P: Subject>(matrix: &mut Matrix, seeds: &mut Seeds, mutants: &[Mutant<P>]) {
+fn search<P: Subject>(mutants: &[Mutant<P>], seeds: &mut Seeds, is_thorough: bool) -> Matrix {
+    let mut matrix = Matrix { is_thorough, ..Matrix::default() };
     let only = std::env::var("MUTANTS").unwrap_or_default();
     let wanted = |mutant: &&Mutant<P>| only.split(',').any(|only| mutant.name.contains(only));
     for mutant in mutants.iter().filter(wanted) {
         let seeds = seeds.entry(mutant.name.to_owned()).or_default();
         *seeds = matrix.search_from(mutant, seeds);
     }
+    matrix
 }
 
 #[test]
@@ -63,20 +70,25 @@ fn search<P: Subject>(matrix: &mut Matrix, seeds: &mut Seeds, mutants: &[Mutant<
 #[expect(clippy::print_stdout, reason = "the table is what the test is for")]
 fn every_mutant_breaks_one_of_its_laws_and_the_same_worlds_pass_without_it() {
     let path = std::env::var_os("MUTANTS_TABLE");
-    let mut matrix = Matrix { is_thorough: path.is_some(), ..Matrix::default() };
+    let is_thorough = path.is_some();
     // The table counts the worlds until the first that finds a bug.
-    let mut seeds = if matrix.is_thorough { Seeds::new() } else { read_seeds() };
+    let mut seeds = if is_thorough { Seeds::new() } else { read_seeds() };
+    let mut matrices = Vec::new();
     for system in systems::NAMES {
-        with_system!(*system, S => search(&mut matrix, &mut seeds, S::MUTANTS))
+        let matrix = with_system!(*system, S => search(S::MUTANTS, &mut seeds, is_thorough))
             .expect("the system has a name of the list");
+        print!("{}", matrix.rows);
+        matrices.push((*system, matrix));
     }
-    search(&mut matrix, &mut seeds, &locks::<systems::Raft>());
-    println!("{}", matrix.rows);
+    let of_locks = search(&locks::<systems::Raft>(), &mut seeds, is_thorough);
+    print!("{}", of_locks.rows);
+    matrices.push(("raft-locks", of_locks));
     if let Some(path) = path {
-        write_list(path.as_ref(), &matrix);
+        write_list(path.as_ref(), &matrices);
     }
     if std::env::var_os("QLAB_GOLDEN").is_some_and(|mode| mode == "write") {
         write_seeds(&seeds);
     }
-    assert!(matrix.failures.is_empty(), "{:#?}", matrix.failures);
+    let failures = Vec::from_iter(matrices.iter().flat_map(|(_, matrix)| &matrix.failures));
+    assert!(failures.is_empty(), "{failures:#?}");
 }
