@@ -32,9 +32,9 @@ use crate::common::calibration::Calibration;
 use crate::plan::{Placement, Point};
 
 /// What every prediction says about itself. A test compares it with the published study.
-const ACCURACY: &str = "these numbers are predicted. In new cases, the median error of the throughput was 12 %, above the target of 10 %, and \
-    that of nine in ten up to 30 %, above the target of 25 %. The p50 was mostly too low, with a median error of 25 %, above the target of 20 %. \
-    Repeated throughputs on lan vary by 4 %, where 3 % is wanted; those on reference by 2 %. Test the model here with qlab predict --validate";
+const ACCURACY: &str = "these numbers are predicted. In new cases, the median error of the throughput was 8 %, and that of nine in ten up to \
+    31 %, above the target of 25 %. The p99 was mostly too low. On a quiet machine, repeated throughputs vary by up to 4 %, where 3 % is wanted. \
+    Test the model here with qlab predict --validate";
 
 /// A complete cluster file, and the figures of this host machine that have completed it.
 #[derive(Clone, Debug)]
