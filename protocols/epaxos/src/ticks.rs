@@ -1,7 +1,9 @@
 //! The timer: reports of progress, retries, and the choice of who recovers an instance. Safety depends on none of them.
 //!
 //! Only a replica that is connected to a majority recovers. The connected replicas take turns, one timeout apart, beginning with the owner.
-//! Each new ballot restarts the turns and makes them longer, so that some recovery has the time to finish.
+//! Each new ballot restarts the turns. Each new round doubles a back-off, up to eight timeouts. The back-off delays the first turn, so that a
+//! recovery within that time can finish. It also stretches the interval between that recovery's retries. Otherwise the retries of competing
+//! recoveries could arrive faster than a slow replica answers them. The price is that a lost message in a high round can cost the whole ballot.
 //!
 //! The writes of a no-op return in a new instance, whose ballots begin anew. So each owner has a back-off too, which grows when its proposals
 //! become no-ops. It applies only while the owner is connected to this replica and to a majority, and so can finish its instances.
@@ -29,8 +31,8 @@ use crate::{EPaxos, Effects};
 pub(crate) const TIMEOUT_TICKS: u64 = 4;
 /// Ticks after which a question is sent again. The first one may follow the question at once.
 const RETRY_TICKS: u64 = 3;
-/// The most timeouts that earlier ballots add to the wait for a recovery.
-const BACK_OFF_MAX: u64 = 8;
+/// The round of a ballot from which its back-off no longer doubles.
+const BACK_OFF_ROUND_MAX: u64 = 4;
 /// A larger cluster reports its progress in every second tick, because its reports grow with the square of its size. A peer still
 /// gets two within a timeout.
 const SMALL_CLUSTER_MAX: usize = 5;
@@ -39,6 +41,11 @@ const SMALL_CLUSTER_MAX: usize = 5;
 pub(crate) const fn is_retry_due(ticks: &mut u64) -> bool {
     *ticks += 1;
     ticks.is_multiple_of(RETRY_TICKS)
+}
+
+/// The timeouts that a recovery's ballot adds to the wait for the next one, and the factor for its retry interval.
+fn ballot_back_off(ballot: Ballot) -> u64 {
+    1 << (ballot.round.clamp(1, BACK_OFF_ROUND_MAX) - 1)
 }
 
 /// When each peer was last asked a question.
@@ -112,6 +119,10 @@ impl EPaxos {
                 continue;
             }
             let Some(attempt) = self.attempts.get_mut(&id) else { continue };
+            let back_off = ballot_back_off(self.instances.held(id).promised);
+            if !attempt.ticks.is_multiple_of(RETRY_TICKS * back_off) {
+                continue;
+            }
             let silent = self.peers.connected().difference(attempt.answered);
             let peers = attempt.asked.repeat(self.now, silent, effects);
             if !peers.is_empty() {
@@ -162,7 +173,7 @@ impl EPaxos {
                 let before = connected.iter().filter(|peer| turn(*peer) < turn(self.seat.me)).count() as u64;
                 let back_off = match instance.promised.round {
                     0 => self.peers.back_off(id.owner()),
-                    round => round.min(BACK_OFF_MAX),
+                    _ => ballot_back_off(instance.promised),
                 };
                 instance.ticks > TIMEOUT_TICKS * (1 + before + back_off)
             }

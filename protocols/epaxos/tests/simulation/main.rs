@@ -25,3 +25,10 @@ fn seeds_vary_every_field_of_the_configuration() {
 fn worlds_without_faults_stay_calm() {
     check_without_faults::<EPaxos>();
 }
+
+/// After a power loss, three replicas recover the same 60 instances, and each takes only one input in a burst.
+#[test]
+fn competing_recoveries_of_slow_replicas_finish() {
+    let seed = 2_380_740_006_302;
+    swarm::<EPaxos>(seed..seed + 1);
+}
