@@ -1,12 +1,13 @@
 //! The timer: reports of progress, retries, and the choice of who recovers an instance. Safety depends on none of them.
 //!
-//! Only a replica that is connected to a majority recovers. The connected replicas take turns, one timeout apart, beginning with the owner.
-//! Each new ballot restarts the turns. Each new round doubles a back-off, up to eight timeouts. The back-off delays the first turn, so that a
-//! recovery within that time can finish. It also stretches the interval between that recovery's retries. Otherwise the retries of competing
-//! recoveries could arrive faster than a slow replica answers them. The price is that a lost message in a high round can cost the whole ballot.
+//! Only a replica that is connected to a majority begins a recovery. The connected replicas take turns, one timeout apart, beginning with the
+//! owner. Each new ballot restarts the turns after a back-off, so that its recovery can finish. The back-off is one timeout in round 1, and
+//! doubles with each round, up to eight timeouts. It also stretches the interval between that recovery's retries. Otherwise the retries of
+//! competing recoveries could arrive faster than a slow replica answers them. The price is that a lost message in a high round can cost the
+//! whole ballot. A replica that crashes during a recovery waits for that back-off too, after its restart.
 //!
-//! The writes of a no-op return in a new instance, whose ballots begin anew. So each owner has a back-off too, which grows when its proposals
-//! become no-ops. It applies only while the owner is connected to this replica and to a majority, and so can finish its instances.
+//! The writes of a no-op return in a new instance, whose ballots begin anew. So each owner has a back-off for round 0, which grows when its
+//! proposals become no-ops. It applies only while the owner is connected to this replica and to a majority, and so can finish its instances.
 //! While the proposals or commits of such an owner keep arriving, it has the longest back-off. Its commit then waits
 //! in a queue that moves, and a recovery would only add copies of the proposal.
 //!
@@ -29,7 +30,7 @@ use crate::{EPaxos, Effects};
 
 /// Ticks in `Config::recovery_timeout`.
 pub(crate) const TIMEOUT_TICKS: u64 = 4;
-/// Ticks after which a question is sent again. The first one may follow the question at once.
+/// Ticks after which a question is sent again, before any back-off. The first one may follow the question at once.
 const RETRY_TICKS: u64 = 3;
 /// The round of a ballot from which its back-off no longer doubles.
 const BACK_OFF_ROUND_MAX: u64 = 4;

@@ -26,7 +26,7 @@ fn worlds_without_faults_stay_calm() {
     check_without_faults::<EPaxos>();
 }
 
-/// After a power loss, three replicas recover the same 60 instances, and each takes only one input in a burst.
+/// After a power loss, three slow replicas recover the same instances. Without a back-off, their retries outgrow their answers.
 #[test]
 fn competing_recoveries_of_slow_replicas_finish() {
     let seed = 2_380_740_006_302;
