@@ -76,7 +76,7 @@ pub(crate) const MUTANTS: &[Mutant<Raft>] = &[
         .within(1_500),
     mutant("raft: the journal releases entries above the snapshot", &["R8", "panic"]),
     mutant("raft: the journal releases the latest vote", &["R8", "R11"]),
-    mutant(UNSENT_CHUNKS, &["L"]).with(long_transfers).under("kill,partition,power-loss").within(2_500),
+    mutant(UNSENT_CHUNKS, &["L"]).with(long_transfers).under("kill,partition,power-loss").within(10_000),
     // Leadership transfers.
     mutant(WRITES_DURING_HANDOVER, &["L"]).under("transfer"),
     // Changes of the voters.

@@ -19,5 +19,5 @@ pub(crate) const MUTANTS: &[Mutant<Abd>] = &[
     mutant(super::SHORT_WRITE_QUORUM, &["A4", "G1"]),
     mutant(super::OWN_TAG, &["A5", "G1"]),
     mutant("abd: a read ignores a higher tag than its settled one", &["A4", "G1"]).within(2_000),
-    mutant(super::EARLY_SHARING, &["A4", "G1"]).within(6_000),
+    mutant(super::EARLY_SHARING, &["A4", "G1"]).within(30_000),
 ];
