@@ -1,5 +1,6 @@
 //! The seeded bugs of each system, from the list that their test writes.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde::Deserialize;
@@ -35,7 +36,9 @@ pub(super) fn layout(results: &Path) -> Result<Layout, String> {
             None => systems.push(vec![mutant]),
         }
     }
-    let first = mutants.first().ok_or_else(|| format!("{FILE} has no seeded bug"))?;
+    if mutants.is_empty() {
+        return Err(format!("{FILE} has no seeded bug"));
+    }
     let median =
         |own: &[&Mutant]| Spread::of(own.iter().map(|it| it.median_seeds as f64)).map_or(0.0, |it| it.median);
     Ok(Table::of(&systems)
@@ -44,11 +47,13 @@ pub(super) fn layout(results: &Path) -> Result<Layout, String> {
         .titled("found by", |own| word(invariants(own)))
         .titled("median seeds", |own| number(median(own).to_string()))
         .titled("most seeds", |own| number(most_seeds(own)))
-        .layout(format!(
-            "[The list]({FILE}) has all {} bugs. It is of the commit {}.",
-            mutants.len(),
-            first.commit
-        )))
+        .titled("commit", |own| word(commits(own)))
+        .layout(format!("[The list]({FILE}) has all {} bugs.", mutants.len())))
+}
+
+fn commits(mutants: &[&Mutant]) -> String {
+    let commits = BTreeSet::from_iter(mutants.iter().map(|it| &it.commit[..]));
+    Vec::from_iter(commits).join(", ")
 }
 
 fn most_seeds(mutants: &[&Mutant]) -> String {
@@ -72,12 +77,15 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let list = "system,bug,found_by,faults,median_seeds,most_seeds,is_cut_off,commit\n\
                     raft,a,R10 R4,swarm,1,2,false,0123abcd\nabd,b,Q1,none,3,100,true,0123abcd\n\
-                    raft,c,R4,swarm,5,90,false,0123abcd\n";
+                    raft,c,R4,swarm,5,90,false,4567abcd\n";
         std::fs::write(dir.path().join(FILE), list).unwrap();
         let table = layout(dir.path()).unwrap();
         assert_eq!(
             [table.row(0), table.row(1)],
-            [["raft", "2", "R4, R10", "3", "90"], ["abd", "1", "Q1", "3", "≥ 100"]]
+            [
+                ["raft", "2", "R4, R10", "3", "90", "0123abcd, 4567abcd"],
+                ["abd", "1", "Q1", "3", "≥ 100", "0123abcd"]
+            ]
         );
         assert!(table.caption.contains("all 3 bugs"), "{}", table.caption);
     }
