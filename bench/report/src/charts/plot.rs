@@ -278,7 +278,8 @@ impl Figure {
     }
 }
 
-/// The place of each label: to the right of its line's end, or else above that end. A label that would cover another moves down.
+/// The place of each label: to the right of its line's end, to the left if it would cover a mark there, or above if there is no room.
+/// A label that would cover another moves down.
 fn labels<'a>(
     sheet: Sheet<'_>,
     all: &'a [Series],
@@ -288,8 +289,16 @@ fn labels<'a>(
     let (line, width) = (sheet.line(), |it: &Series| sheet.width_of(&it.name) + MARGIN);
     let wanted = |it: &'a Series| {
         let (x, y) = pixel(it.lines.last()?.last()?);
-        let is_beside = x + 2 * MARGIN + width(it) <= right;
-        Some((it, if is_beside { (x + 2 * MARGIN, y - line / 3) } else { (right - width(it), y - line) }))
+        let beside = x + 2 * MARGIN..x + 2 * MARGIN + width(it);
+        let mut marks = all.iter().flat_map(|it| &it.marks).map(|mark| pixel(&mark.at));
+        let at = if beside.end > right {
+            (right - width(it), y - line)
+        } else if marks.any(|mark| beside.contains(&mark.0) && (mark.1 - y).abs() < line / 2) {
+            (x - MARGIN - width(it), y - line / 2)
+        } else {
+            (beside.start, y - line / 3)
+        };
+        Some((it, at))
     };
     let mut labels = Vec::from_iter(all.iter().filter(|it| it.is_labelled).filter_map(wanted));
     labels.sort_by_key(|(_, (_, y))| *y);
@@ -332,5 +341,24 @@ impl Series {
         if !self.marks.is_empty() {
             canvas.mark((x + SAMPLE_WIDTH / 2, y), 4, is_hollow, self.look);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_label_avoids_the_mark_of_another_line() {
+        let look = Look::thin(Colour::BLACK);
+        let label_x = |mark_at: Value| {
+            let line = Series::line("pbft", look, vec![(0.0, 200.0), (100.0, 100.0)]);
+            let marks = vec![Mark { at: mark_at, radius: 4, is_hollow: false }];
+            let all = [Series { is_labelled: true, ..line }, Series { marks, ..Series::new("", look) }];
+            let (_, (x, _)) = labels(Sheet::FRONT, &all, |(x, y)| (*x as i32, *y as i32), 800)[0];
+            x
+        };
+        assert!(label_x((130.0, 150.0)) > 100);
+        assert!(label_x((130.0, 103.0)) + Sheet::FRONT.width_of("pbft") < 100);
     }
 }
