@@ -14,6 +14,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{NAMES, means};
+use crate::ab::ROUNDS_MIN;
 use crate::ab::round::{FAILED_SHARE_SLACK, keeps_up};
 use crate::ab::rule::{self, Answer, Change, Role, TAIL};
 use crate::common::console;
@@ -181,9 +182,16 @@ impl Row {
 }
 
 /// The place of the row with the widest interval; `None` if a guarantee was violated, or if no row can have another round.
+///
+/// A row in which the new version did not keep up comes first while it has few rounds. Among many rows, one often fails twice by chance.
 pub(super) fn least_known(rows: &[Row]) -> Option<usize> {
     if rows.iter().any(Row::is_violated) {
         return None;
+    }
+    let is_unconfirmed =
+        |row: &Row| (row.rounds.len() as u64) < ROUNDS_MIN && matches!(row.flaw(), Some((Answer::Slower, _)));
+    if let Some(place) = rows.iter().position(is_unconfirmed) {
+        return Some(place);
     }
     let (mut widest, mut width_max) = (None, 0.0);
     for (place, row) in rows.iter().enumerate() {

@@ -138,3 +138,17 @@ fn the_next_round_goes_to_the_widest_interval_and_not_to_the_largest_change() {
     rows[0].rounds[0].new.as_mut().unwrap().verdict = Verdict::Violated;
     assert_eq!(least_known(&rows), None);
 }
+
+#[test]
+fn a_row_that_did_not_keep_up_gets_six_rounds_before_any_other_row() {
+    let next = |rounds, failed| {
+        let chance = &mut Pcg32::seed_from_u64(1);
+        let mut rows = [row(3, 1.0, chance), row(rounds, 1.0, chance)];
+        for pair in &mut rows[1].rounds[..failed] {
+            pair.new.as_mut().unwrap().reasons.push(Reason::GeneratorBound);
+        }
+        assert_eq!(rows[1].flaw().map(|(answer, _)| answer), Some(Answer::Slower));
+        least_known(&rows)
+    };
+    assert_eq!([next(3, 2), next(5, 5), next(6, 4)], [Some(1), Some(1), Some(0)]);
+}
