@@ -131,7 +131,10 @@ fn the_script_makes_the_published_runs_within_four_hours() {
     let published = folders.map(|it| it.unwrap().file_name().into_string().unwrap());
     assert_eq!(BTreeSet::from_iter(lines.map(plan)), BTreeSet::from_iter(published));
     // The build takes four more minutes.
-    within(..=236.0, [Page::read("README").figures(&[], "minutes").iter().sum()]);
+    let runs = Run::read_all(&in_repository("results")).unwrap();
+    let seconds =
+        runs.iter().map(|it| it.manifest.finished.duration_since(it.manifest.started).as_secs_f64());
+    within(..=236.0, [seconds.sum::<f64>() / 60.0]);
 }
 
 #[test]
@@ -539,7 +542,8 @@ fn regions() {
     within(..0.01, [conflicts.figure(&["epaxos", "conflict:100%"], "on the fast path")]);
 
     let lost = |system, heading| page.section("A lost region").figure(&[system], heading);
-    within(1.55..1.75, LOGS.map(|it| lost(it, "longest silence")));
+    within(1.75..1.85, [lost("multi-paxos", "longest silence")]);
+    within(2.25..2.35, [lost("raft", "longest silence")]);
     within(..0.1, ["abd", "epaxos", "gossip"].map(|it| lost(it, "longest silence")));
     within(lost("epaxos", "p50 after").., ["raft", "multi-paxos", "abd"].map(|it| lost(it, "p50 after")));
 
@@ -644,7 +648,7 @@ fn simulations() {
     }
     let found_soon = bugs.iter().filter(|it| it["most_seeds"].parse::<u32>().unwrap() <= 10);
     assert!(2 * found_soon.count() > bugs.len());
-    assert!(bugs.iter().filter(|it| it["is_cut_off"] == "true").map(|it| &it["system"]).eq(["raft", "abd"]));
+    assert!(bugs.iter().all(|it| it["is_cut_off"] == "false"));
 }
 
 #[test]
