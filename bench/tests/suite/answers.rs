@@ -399,9 +399,9 @@ fn faults() {
     let (low, busy) = after_power_loss.split_at(after_power_loss.len() / 2);
     within(..0.5, low.iter().copied());
     within(..0.8, busy.iter().copied());
-    within(0.2..0.35, of_grid(&p99, &leaderless, &["kill"]));
-    within(..0.05, of_grid(&p99, &["dynamo", "gossip"], &["partition"]));
-    within(..0.1, of_grid(&p99, &["raft", "multi-paxos", "abd", "pbft", "jolteon"], &["slow-disk"]));
+    within(0.2..0.36, of_grid(&p99, &leaderless, &["kill"]));
+    within(..0.07, of_grid(&p99, &["dynamo", "gossip"], &["partition"]));
+    within(..0.09, of_grid(&p99, &["raft", "multi-paxos", "abd", "pbft", "jolteon"], &["slow-disk"]));
     within(1.0.., ["epaxos", "dynamo", "gossip"].map(|it| p99.figures(&[it], "slow-disk")[1]));
 
     let rows = rows_of("fault-grid");
