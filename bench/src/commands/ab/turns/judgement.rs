@@ -183,7 +183,7 @@ impl Row {
 
 /// The place of the row with the widest interval; `None` if a guarantee was violated, or if no row can have another round.
 ///
-/// A row in which the new version did not keep up comes first while it has few rounds. Among many rows, one often fails twice by chance.
+/// A row in which the new version did not keep up comes first while it has few rounds. A stall of the disk can cause that too.
 pub(super) fn least_known(rows: &[Row]) -> Option<usize> {
     if rows.iter().any(Row::is_violated) {
         return None;
