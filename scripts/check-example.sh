@@ -6,7 +6,7 @@ usage() {
     cat >&2 <<'USAGE'
 usage: scripts/check-example.sh compile|quick|all [REVISION]
 
-Takes protocols/example of REVISION (default: the last release, 5d937c44), and changes only its dependencies: they become git
+Takes protocols/example of REVISION (default: the last release, ba9cc8c8), and changes only its dependencies: they become git
 dependencies on the commit HEAD of this repository. Changes that are not committed do not count.
 
   compile   checks that the example and its tests compile
@@ -21,7 +21,7 @@ USAGE
 }
 
 mode=${1-}
-revision=${2-5d937c44}
+revision=${2-ba9cc8c8}
 [[ $mode =~ ^(compile|quick|all)$ ]] && (($# <= 2)) || usage
 cd "$(dirname "$0")/.."
 if ! commit=$(git rev-parse --quiet --verify "$revision^{commit}"); then

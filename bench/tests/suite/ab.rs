@@ -4,7 +4,7 @@ use std::fs;
 
 use qlab_report::{Cell, Output, Reason, Verdict};
 
-use crate::releases::{assert_has_keys, stored};
+use crate::releases::{WITH_TURNS, assert_has_keys, stored};
 use crate::{End, Ended, list, processes_of, program, qlab_in, temp_dir};
 
 /// Compares two programs that run a script and then print these rows.
@@ -143,7 +143,9 @@ fn versions_in_turns_get_the_same_load_and_a_cell_with_faults_does_not_pass() {
     let printed: serde_json::Value =
         serde_json::from_str(&ended.stdout).unwrap_or_else(|_| panic!("{ended}"));
     assert!(printed["not_judged"].to_string().contains("faulty: cells with faults"), "{ended}");
-    assert_has_keys(&ended.stdout, &stored("5d937c44").join("json/ab-turns.json"));
+    for release in WITH_TURNS {
+        assert_has_keys(&ended.stdout, &stored(release).join("json/ab-turns.json"));
+    }
     let row = &printed["rows"][0];
     assert_eq!(list(&row["rounds"]).len(), 6);
     for cell in list(&row["rounds"]).iter().flat_map(|round| [&round["old"], &round["new"]]) {

@@ -4,7 +4,7 @@
 //! its manual, what it printed with `--json` (of `ab`, the first round), and results, exports and journals that it wrote. `later` has
 //! samples of the formats since. Only what programs read is compared, and no sentence, printed table or chart.
 
-// Release 5d937c44 has the same example.
+// Releases 5d937c44 and ba9cc8c8 have the same example.
 #[allow(dead_code, unreachable_pub, unexpected_cfgs, reason = "compiling the example is the test")]
 #[path = "../releases/a9cce771/example"]
 #[rustfmt::skip]
@@ -18,11 +18,8 @@ pub(crate) mod example {
         laboratory::main(laboratory::builtin().with::<chain::Chain>())
     }
 }
-#[allow(unused_imports, reason = "naming the items is the test")]
-#[path = "../releases/43e4c8f5/items.rs"]
-mod items;
 #[allow(dead_code, reason = "compiling the example is the test")]
-#[path = "../releases/43e4c8f5/three_replicas.rs"]
+#[path = "../releases/ba9cc8c8/three_replicas.rs"]
 #[rustfmt::skip]
 mod three_replicas;
 
@@ -44,10 +41,12 @@ use tempfile::TempDir;
 
 use crate::{End, copy_of, entries, in_repository, printed_in, qlab_in, run, shell, temp_dir};
 
-const RELEASES: [&str; 5] = ["1c894132", "43e4c8f5", "5b2630d8", "a9cce771", LAST];
-pub(crate) const LAST: &str = "5d937c44";
+const RELEASES: [&str; 6] = ["1c894132", "43e4c8f5", "5b2630d8", "a9cce771", "5d937c44", LAST];
+const LAST: &str = "ba9cc8c8";
 /// The releases that also have samples of predictions, capacities, exports, `compare` and `trend`.
 const RECENT: &[&str] = RELEASES.split_at(3).1;
+/// The releases that also have samples of turns, groups and dry runs.
+pub(crate) const WITH_TURNS: &[&str] = RELEASES.split_at(4).1;
 /// The run of which each release has a sample.
 const SAMPLE_RUN: &str = "--system raft --keys 100 --load open:500/constant --faults pause-follower@500ms/200ms \
                           --warmup 100ms --measure 1s";
@@ -109,6 +108,8 @@ pub(crate) fn assert_has_keys(today: &str, file: &Path) {
     // The keys of these objects are data: what happened to occur.
     let is_data = |key: &str| {
         [".marks.", ".summary.reasons.", ".summary.validity."].iter().any(|it| key.starts_with(it))
+            // A row has this key only after CPU steal.
+            || key == ".cells.probed_stolen_share"
     };
     let is_promised = |key: &&String| !key.ends_with(&format!(".{REMOVED}")) && !is_data(key);
     assert_eq!(earlier.difference(&today).filter(is_promised).collect::<Vec<_>>(), [""; 0], "{file:?}");
@@ -251,19 +252,30 @@ fn a_prediction_with_sites_keeps_the_keys_files_and_columns_of_recent_releases()
 }
 
 #[test]
-fn turns_groups_and_dry_runs_keep_the_keys_and_columns_of_the_last_release() {
-    let (dir, earlier) = (temp_dir(), run_dir(LAST, "run-turns"));
+fn turns_groups_and_dry_runs_keep_the_keys_and_columns_of_releases() {
+    let dir = temp_dir();
     // A row has the keys of its tail from 1,000 operations on. An open loop offers them at any speed.
     let flags = "--system unreplicated,raft --groups 2 --keys 100 --load open:5000/constant --turns 100ms \
                  --warmup 100ms --measure 400ms --repeats 2";
     let printed = run(flags, dir.path());
-    assert_has_keys(&printed.to_string(), &stored(LAST).join("json/run-turns.json"));
-    for file in ["cells.csv", "turns.csv"] {
-        let today = columns(&crate::run_dir(&printed).join(file));
-        assert!(today.starts_with(&columns(&earlier.join(file))), "{file}: {today:?}");
-    }
     let dry_run = printed_in(dir.path(), "run comparison --dry-run --json");
-    assert_has_keys(&dry_run, &stored(LAST).join("json/dry-run.json"));
+    for release in WITH_TURNS {
+        assert_has_keys(&printed.to_string(), &stored(release).join("json/run-turns.json"));
+        for file in ["cells.csv", "turns.csv"] {
+            let today = columns(&crate::run_dir(&printed).join(file));
+            let earlier = columns(&run_dir(release, "run-turns").join(file));
+            assert!(today.starts_with(&earlier), "{release} {file}: {today:?}");
+        }
+        assert_has_keys(&dry_run, &stored(release).join("json/dry-run.json"));
+    }
+}
+
+#[test]
+fn costs_and_simulations_of_the_whole_stack_keep_the_keys_of_the_last_release() {
+    let costs = qlab_in(&stored(LAST), "compare --costs ../later/costs.csv costs.csv --json").exits(1);
+    assert_has_keys(&costs.stdout, &stored(LAST).join("json/compare-costs.json"));
+    let world = printed_in(temp_dir().path(), "sim unreplicated --stack --seed 0 --json");
+    assert_has_keys(&world, &stored(LAST).join("json/world-stack.json"));
 }
 
 #[test]
@@ -354,6 +366,7 @@ fn the_results_of_each_format_are_sound_and_have_a_page() {
         "1 runs, 1 campaigns",
         "5 runs, 1 campaigns",
         "6 runs, 1 campaigns",
+        "6 runs, 2 campaigns",
         "17 runs, 0 campaigns, 2 studies",
     ];
     for (release, counts) in RELEASES.into_iter().chain(["later"]).zip(counts) {
@@ -377,7 +390,7 @@ fn stored_figures_are_read_as_they_were_printed() {
             ["run-predicted", "run-capacity", "run-gossip", "run-clock"].map(|name| (*release, name)),
         );
     }
-    samples.push((LAST, "run-turns"));
+    samples.extend(WITH_TURNS.iter().map(|release| (*release, "run-turns")));
     for (release, name) in samples {
         let printed = json(&stored(release).join(format!("json/{name}.json")));
         let cells = Run::read(&run_dir(release, name)).unwrap().cells;

@@ -235,7 +235,9 @@ fn assert_all_continue(release: &str, opening: fn(u64) -> Batch) {
 #[test]
 fn clusters_of_releases_keep_their_data_and_open_new_sessions() {
     assert_all_continue("a9cce771", |number| earlier_opening(session(number)));
-    assert_all_continue("5d937c44", |number| Batch::opening(session(number), Generation(number)));
+    for release in ["5d937c44", "ba9cc8c8"] {
+        assert_all_continue(release, |number| Batch::opening(session(number), Generation(number)));
+    }
 }
 
 #[test]

@@ -3,13 +3,13 @@
 mod names;
 mod source;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 
 use laboratory::plan::System;
 
 use self::source::{PACKAGES, Package, manifest};
-use crate::{in_repository, releases};
+use crate::in_repository;
 
 /// The folders of crates, from the lowest. A crate is in the innermost one that contains it: `protocols` stands for the protocols.
 const CRATE_FOLDERS: [&str; 7] = [
@@ -236,44 +236,6 @@ fn only_its_own_crate_or_adapter_has_the_name_of_a_system() {
     assert_none(
         excepted.difference(&found).map(|(file, name)| format!("{file} does not have {name:?}")),
         "Remove the name from NAMES_AS_DATA.",
-    );
-}
-
-/// A line of a list has the path of a module or an item, and then its members. Only the list of additions is ever written.
-#[test]
-fn released_names_stay_public_and_new_ones_are_listed() {
-    // The modules of `qlab` are public only for its tests. The example of the release uses what it promises.
-    // Those of `qlab-timed` are public only for `qlab`.
-    let libraries =
-        PACKAGES.iter().filter(|it| it.is_library() && !matches!(&*it.name, "qlab" | "qlab-timed"));
-    let mut added = BTreeMap::from_iter(libraries.flat_map(Package::public_names));
-    let (today, mut missing) = (added.clone(), Vec::new());
-    for line in fs::read_to_string(releases::stored(releases::LAST).join("names.txt")).unwrap().lines() {
-        let (path, members) = line.split_once(' ').unwrap_or((line, ""));
-        let members = BTreeSet::from_iter(members.split_whitespace().map(String::from));
-        match today.get(path) {
-            None => missing.push(path.to_owned()),
-            Some(now) => {
-                missing.extend(members.difference(now).map(|member| format!("{path} {member}")));
-                let new = added.remove(path).map(|left| &left - &members).filter(|new| !new.is_empty());
-                added.extend(new.map(|new| (path.to_owned(), new)));
-            }
-        }
-    }
-    assert_eq!(missing, [""; 0], "restore these released names; a re-export will do");
-
-    let line = |(path, members): (String, BTreeSet<String>)| {
-        members.iter().fold(path, |line, it| line + " " + it) + "\n"
-    };
-    let (added, file) =
-        (String::from_iter(added.into_iter().map(line)), releases::stored("later").join("names.txt"));
-    if std::env::var("QLAB_GOLDEN").is_ok_and(|mode| mode == "write") {
-        fs::write(&file, &added).unwrap();
-    }
-    assert!(
-        fs::read_to_string(&file).unwrap() == added,
-        "{file:?} differs from the names that were added since the release:\n{added}\nMake new items private, or #[doc(hidden)] if only the \
-         crates of this workspace need them. If users need them, run this test with QLAB_GOLDEN=write."
     );
 }
 

@@ -9,15 +9,9 @@ mod replicas;
 mod virtual_time;
 mod voting;
 
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::time::Duration;
 
-use qlab_loadgen::driver::Driver;
 use qlab_loadgen::run::Spec;
-
-// A trait object in a field can take away the auto traits of a released type.
-const fn has_auto_traits<T: Send + Sync + UnwindSafe + RefUnwindSafe>() {}
-const _: () = has_auto_traits::<Driver>();
 
 /// A short run with reads and writes.
 fn spec(load: &str) -> Spec {

@@ -1,4 +1,4 @@
-//! The same for stores without a log. Each sample is what the `fill` of its kind left in release 5d937c44.
+//! The same for stores without a log. Each sample is what the `fill` of its kind left in its release.
 
 use qlab_causality::VectorClock;
 use qlab_causality::context::{Reading, Update};
@@ -47,12 +47,14 @@ impl<S: System> Store<S> {
 
 /// Two lives after the sample, the store has what `fill` wrote in each. `check` looks at one key.
 fn assert_continues<S: System>(options: &str, fill: fn(&mut Store<S>, u8), check: fn(&mut Store<S>, u8)) {
-    let dir = copy_of(&stored("5d937c44").join("replicas").join(S::NAME));
-    for life in 1..3 {
-        let mut store = Store::open(Cluster::start(dir.path(), options), life.into());
-        (life * KEYS..(life + 1) * KEYS).for_each(|key| fill(&mut store, key));
-        (0..(life + 1) * KEYS).for_each(|key| check(&mut store, key));
-        store.cluster.stop();
+    for release in ["5d937c44", "ba9cc8c8"] {
+        let dir = copy_of(&stored(release).join("replicas").join(S::NAME));
+        for life in 1..3 {
+            let mut store = Store::open(Cluster::start(dir.path(), options), life.into());
+            (life * KEYS..(life + 1) * KEYS).for_each(|key| fill(&mut store, key));
+            (0..(life + 1) * KEYS).for_each(|key| check(&mut store, key));
+            store.cluster.stop();
+        }
     }
 }
 

@@ -51,10 +51,6 @@ impl Package {
         package
     }
 
-    pub(super) fn is_library(&self) -> bool {
-        self.modules[&Vec::new()].file.ends_with("lib.rs")
-    }
-
     /// The names of the packages that it needs: for itself, its tests or its build, on any platform.
     pub(super) fn dependencies(&self) -> impl Iterator<Item = &str> {
         let targets = self.manifest.get("target").into_iter().flat_map(|it| it.as_table().unwrap().values());
