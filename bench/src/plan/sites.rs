@@ -420,15 +420,6 @@ mod tests {
         let far = options("sites = \"virginia+ireland\"\nraft.window_entries = 1");
         assert_eq!(far["election_timeout_min_ms"].as_integer(), Some(4 * 74));
         assert_eq!(far["window_entries"].as_integer(), Some(1));
-        for system in ["abd", "epaxos"] {
-            let far = options(&format!("system = '{system}'\nsites = 'virginia+ireland'"));
-            assert_eq!(far["limits"]["commands_max"].as_integer(), Some(1 << 18));
-        }
-        let abd = |limit| options(&format!("system = 'abd'\nsites = 'virginia+ireland'\nabd.limits.{limit}"));
-        assert_eq!(abd("commands_max = 7")["limits"]["commands_max"].as_integer(), Some(7));
-        let other = abd("store_bytes_max = 7000000");
-        assert_eq!(other["limits"]["store_bytes_max"].as_integer(), Some(7_000_000));
-        assert_eq!(other["limits"]["commands_max"].as_integer(), Some(1 << 18));
     }
 
     #[test]

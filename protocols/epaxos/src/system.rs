@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use qlab_kernel::Protocol;
-use qlab_system::distance::{many_commands, millis};
+use qlab_system::distance::millis;
 use qlab_system::formulas::{Cost, Places, nth_smallest};
 use qlab_system::{About, Counter, Formulas, Keys, Leader, Options, System};
 
@@ -46,7 +46,6 @@ impl System for EPaxos {
         let timeout = Config::default().recovery_timeout.max(4 * round_trip);
         let mut options = millis(&[("recovery_timeout_ms", timeout)]);
         options.insert("window_instances".to_owned(), (WINDOW_INSTANCES_MAX as i64).into());
-        options.extend(many_commands());
         options
     }
 }

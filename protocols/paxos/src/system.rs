@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use qlab_kernel::Protocol;
-use qlab_system::distance::{byte_window, elections, many_commands, millis};
+use qlab_system::distance::{byte_window, elections, millis};
 use qlab_system::{About, Formulas, Keys, Leader, Options, System};
 
 use crate::{CasPaxos, MultiPaxos, Paxos};
@@ -41,7 +41,7 @@ impl System for Paxos {
     const FORMULAS: Formulas = Formulas::MAJORITY;
 
     fn options_for_distance(round_trip: Duration) -> Options {
-        millis(&[("retry_interval_ms", 4 * round_trip)]).into_iter().chain(many_commands()).collect()
+        millis(&[("retry_interval_ms", 4 * round_trip)])
     }
 }
 

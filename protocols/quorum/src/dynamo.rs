@@ -70,6 +70,7 @@
 //! | `requests` | client requests |
 //! | `coordinator`, `operation` | operations in progress |
 //! | `writing`, `reading` | writes; reads and read repair |
+//! | `answering` | answers to reads wait while their connection is full |
 //! | `deltas` | writes of keys with siblings |
 //! | `replica` | answers to coordinators |
 //! | `full_homes` | the limit on writes to the ranges of other replicas |
@@ -96,6 +97,7 @@
 //! until a client writes with the context of a new read. A client that forges a context can remove values only from the keys that
 //! it writes.
 
+mod answering;
 mod anti_entropy;
 pub mod config;
 pub mod content;
@@ -173,8 +175,7 @@ pub struct Dynamo {
     operations: Rounds<Operation>,
     scratch: Scratch,
     alarms: Alarms,
-    /// Bytes of the values in the answers of this burst.
-    answer_bytes: usize,
+    answers: answering::Answers,
     /// Keys that were read from this replica alone, in order and as a set, and the time at which they are compared with the other homes.
     uncompared: Vec<ShortKey>,
     uncompared_set: HashSet<ShortKey>,
@@ -265,7 +266,7 @@ impl Protocol for Dynamo {
     }
 
     fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
-        self.answer_bytes = 0;
+        self.send_waiting_answers(now, effects);
         self.write_incarnation(effects);
         self.send_handoffs(now, effects);
         self.compare_lagging(now, effects);
@@ -282,7 +283,10 @@ impl Protocol for Dynamo {
         let handoff = self.hints.iter().filter_map(|hints| hints.check_at).min();
         let tombstone = self.tombstones.front().map(|timer| timer.at);
         let compare = (!self.pairs.is_empty()).then_some(self.compare_at);
-        [alarm, uncompared, handoff, tombstone, compare, self.pacing.check_at].into_iter().flatten().min()
+        [alarm, uncompared, handoff, tombstone, compare, self.pacing.check_at, self.answers.due_at]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     fn counters(&self, _: Time) -> Vec<(&'static str, u64)> {
@@ -320,7 +324,7 @@ impl Protocol for Dynamo {
     }
 
     fn backlog(&self) -> usize {
-        self.sessions.in_progress()
+        self.sessions.in_progress() - self.answers.backed_up
     }
 
     fn request_room(&self) -> usize {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use qlab_causality::context::version_of;
 use qlab_kernel::Protocol;
-use qlab_system::distance::{many_commands, millis};
+use qlab_system::distance::millis;
 use qlab_system::{About, Counter, Eventual, Formulas, Keys, Leader, Options, System};
 
 use crate::dynamo::Guarantee;
@@ -29,7 +29,7 @@ impl System for Abd {
     ];
 
     fn options_for_distance(round_trip: Duration) -> Options {
-        millis(&[("retry_interval_ms", 4 * round_trip)]).into_iter().chain(many_commands()).collect()
+        millis(&[("retry_interval_ms", 4 * round_trip)])
     }
 }
 
@@ -53,7 +53,7 @@ impl System for Dynamo {
     ];
 
     fn options_for_distance(round_trip: Duration) -> Options {
-        millis(&[("retry_interval_ms", 4 * round_trip)]).into_iter().chain(many_commands()).collect()
+        millis(&[("retry_interval_ms", 4 * round_trip)])
     }
 
     fn awaited_peers(config: &Self::Config, replicas: usize) -> usize {

@@ -13,7 +13,8 @@ use qlab_kernel::eventual::Holding;
 use qlab_kernel::knob::Knob;
 use qlab_kernel::path::Path;
 use qlab_kernel::{
-    Batch, Commit, Effects, Event, Input, Lsn, Outgoing, Protocol, Refused, Reply, Seat, Time, WallTime,
+    Batch, Commit, Effects, Event, Input, Lsn, Outgoing, Protocol, Refused, Reply, Seat, SessionId, Time,
+    WallTime,
 };
 
 /// Messages that wait for the journal. Further ones are lost, as on a full link. Otherwise they would pile up behind a stalled disk.
@@ -128,6 +129,11 @@ impl<P: Protocol> Driver<P> {
     #[doc(hidden)]
     pub fn set_paths(&mut self, paths: &[Path]) {
         self.effects.set_paths(paths);
+    }
+
+    /// Tells the core whose connections are full: see [`Effects::is_backed_up`].
+    pub fn set_backed_up(&mut self, sessions: Vec<SessionId>) {
+        self.effects.set_backed_up(sessions);
     }
 
     /// The last record that was reported to the core as durable.

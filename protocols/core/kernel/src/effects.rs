@@ -176,6 +176,8 @@ pub struct Effects<P: Protocol> {
     batched: Vec<Batch>,
     /// By the number of the peer.
     paths: Vec<Path>,
+    /// In ascending order.
+    backed_up: Vec<SessionId>,
 }
 
 impl<P: Protocol> Effects<P> {
@@ -195,6 +197,7 @@ impl<P: Protocol> Effects<P> {
             holdings: Vec::new(),
             batched: Vec::new(),
             paths: Vec::new(),
+            backed_up: Vec::new(),
         }
     }
 
@@ -255,6 +258,19 @@ impl<P: Protocol> Effects<P> {
     #[doc(hidden)]
     pub fn set_paths(&mut self, paths: &[Path]) {
         paths.clone_into(&mut self.paths);
+    }
+
+    /// Whether earlier answers fill the connection of a session. A host runs a burst when that ends. A core should hold large answers
+    /// back until then, because a host closes a connection whose queue overflows.
+    #[must_use]
+    pub fn is_backed_up(&self, session: SessionId) -> bool {
+        self.backed_up.binary_search(&session).is_ok()
+    }
+
+    /// Sets the sessions that are [backed up](Self::is_backed_up). They hold until the next call.
+    pub fn set_backed_up(&mut self, mut sessions: Vec<SessionId>) {
+        sessions.sort_unstable();
+        self.backed_up = sessions;
     }
 
     /// Adds work for the state machine.

@@ -15,7 +15,7 @@
 
 use bytes::Bytes;
 use qlab_kernel::command::{ABSENT, KEY_BYTES_MAX};
-use qlab_kernel::limits::{SESSION_WINDOW, SESSIONS_MAX};
+use qlab_kernel::limits::SESSIONS_MAX;
 use qlab_kernel::{
     Batch, Command, Effects, Outcome, Protocol, Refusal, ReplyBody, Request, SessionId, Ticket, Time,
 };
@@ -26,6 +26,9 @@ use crate::internal::AHEAD;
 use crate::own_sessions::Client;
 pub use crate::own_sessions::ClientWrite;
 use crate::rewriting::RECORD_BYTES;
+
+/// The default of [`Limits::commands_max`], which bounds the memory of commands. A host stops reading requests before it is reached.
+pub const COMMANDS_IN_PROGRESS_MAX: usize = 1 << 18;
 
 /// Limits of a replica.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize)]
@@ -48,7 +51,7 @@ pub struct Limits {
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            commands_max: 4 * SESSION_WINDOW as usize,
+            commands_max: COMMANDS_IN_PROGRESS_MAX,
             sessions_max: SESSIONS_MAX,
             store_bytes_max: 4 << 30,
             rewrite_log_bytes: 64 << 20,

@@ -7,7 +7,7 @@ pub type Options = toml::Table;
 
 /// The bandwidth of one path for which windows are sized: 1.6 Gbit/s. That is about what a leader replicates
 /// on two cores.
-const PATH_BYTES_PER_MS: u128 = 200_000;
+pub const PATH_BYTES_PER_MS: u128 = 200_000;
 /// The largest window, which bounds the memory for a peer. A larger one would overflow the transport's queue.
 const IN_FLIGHT_BYTES_MAX: u128 = 32 << 20;
 
@@ -37,15 +37,6 @@ pub fn elections(round_trip: Duration) -> Options {
 #[must_use]
 pub fn large_window() -> Options {
     Options::from_iter([("window_entries".to_owned(), 1024.into())])
-}
-
-/// Commands that a replica without a leader may have in progress. A distant replica reads more from its clients than the default allows,
-/// and would refuse them as busy.
-#[doc(hidden)]
-#[must_use]
-pub fn many_commands() -> Options {
-    let limits = Options::from_iter([("commands_max".to_owned(), (1 << 18).into())]);
-    Options::from_iter([("limits".to_owned(), limits.into())])
 }
 
 /// Options whose values are numbers of milliseconds.

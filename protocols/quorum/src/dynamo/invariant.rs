@@ -4,7 +4,11 @@ use super::Dynamo;
 use super::tombstones::SPARE_TIMERS;
 
 pub(crate) fn check(dynamo: &Dynamo) {
-    assert!(dynamo.sessions.in_progress() <= dynamo.operations.count(), "a waiting command has no operation");
+    let served = dynamo.operations.count() + dynamo.answers.len();
+    assert!(
+        dynamo.sessions.in_progress() <= served,
+        "a waiting command has neither an operation nor an answer"
+    );
     assert!(dynamo.alarms.count() >= dynamo.operations.count(), "an operation has no alarm");
     for hints in &dynamo.hints {
         assert!(hints.len() <= 2 * dynamo.store.len() + SPARE_TIMERS, "hints pile up");

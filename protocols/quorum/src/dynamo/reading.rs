@@ -1,30 +1,27 @@
 //! Reads: they join the states that a read quorum reports. Read repair then updates stale homes (DeCandia et al. 2007, §5).
 
-use qlab_kernel::command::{ABSENT, FOUND};
 use qlab_kernel::knob::Knob;
 use qlab_kernel::path::Fate;
-use qlab_kernel::{Effects, NodeSet, ReplyBody, Time};
-use qlab_parts::internal::{AHEAD, Scratch, ShortKey};
+use qlab_kernel::{Effects, NodeSet, Time};
+use qlab_parts::internal::{AHEAD, ShortKey};
 use qlab_parts::own_sessions::Client;
 
-use super::content::{Content, State, is_tombstone};
+use super::Dynamo;
+use super::content::{State, is_tombstone};
 use super::coordinator::counted;
 use super::digest::Digest;
 use super::message::Step;
 use super::operation::{Operation, Read, Task};
 use super::prefetch::Needs;
-use super::{Dynamo, envelope};
 
 /// Maximum number of keys that wait to be compared. Anti-entropy repairs the others.
 const UNCOMPARED_MAX: Knob = Knob { usual: 1 << 16, tiny: 1 };
-/// Bytes of values that the answers of one burst copy. Further answers count as lost, and their clients ask again.
-const BURST_ANSWER_BYTES_MAX: Knob = Knob { usual: 256 << 20, tiny: 500 };
 
 impl Dynamo {
     pub(super) fn begin_read(&mut self, now: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
         self.counts.reads += 1;
         if let Some(state) = self.read_alone(key) {
-            self.answer(client, &state, effects);
+            self.answer(client, state, effects);
             self.compare_later(now, key);
         } else if self.is_quorum(key)
             && self.store.get(key).is_some_and(|entry| entry.state.values().len() > 1)
@@ -125,22 +122,11 @@ impl Dynamo {
         let is_complete = is_all && operation.client.is_none();
         if let Some(client) = client {
             let joined = read.joined().clone();
-            self.answer(client, &joined, effects);
+            self.answer(client, joined, effects);
         }
         if is_complete {
             self.end_read(now, round, effects);
         }
-    }
-
-    fn answer(&mut self, client: Client, state: &State, effects: &mut Effects<Self>) {
-        self.counts.siblings += state.values().filter(|content| !content.is_deletion()).count() as u64;
-        self.sessions.complete(client);
-        if self.answer_bytes >= BURST_ANSWER_BYTES_MAX.get() {
-            return;
-        }
-        self.answer_bytes += state.values().map(Content::value_bytes).sum::<usize>();
-        // Early: the state is durable on the replicas that reported it.
-        effects.reply_early(client.0, client.1, found(state, &mut self.scratch));
     }
 
     /// When a write that is in progress here has sent the state with this digest. `None` if that state has a
@@ -190,14 +176,5 @@ impl Dynamo {
             let (key, state) = (key.clone(), read.joined().clone());
             self.outbox.early(peer, Step::Store { round, key, state });
         }
-    }
-}
-
-/// The reply to a client that reads this state.
-fn found(state: &State, scratch: &mut Scratch) -> ReplyBody {
-    let has_value = state.values().any(|content: &Content| !content.is_deletion());
-    ReplyBody::Found {
-        status: if has_value { FOUND } else { ABSENT },
-        value: envelope::reading(state, scratch),
     }
 }

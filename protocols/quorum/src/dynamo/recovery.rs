@@ -44,7 +44,7 @@ pub(crate) fn recover(
         operations: Rounds::default(),
         scratch: Scratch::default(),
         alarms: Alarms::new(config.retry_interval),
-        answer_bytes: 0,
+        answers: Default::default(),
         uncompared: Vec::new(),
         uncompared_set: HashSet::new(),
         uncompared_at: now,

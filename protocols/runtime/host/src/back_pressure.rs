@@ -4,8 +4,9 @@
 //! The core's [backlog](qlab_kernel::Protocol::backlog) is limited in commands and in bytes. Its bytes are
 //! estimated from recent requests and answers, so a small read of a large value counts as large.
 //!
-//! Distant replicas need a longer backlog to stay busy. It follows the highest rate that the replica has shown,
-//! so it grows as in slow start. It never shrinks, and executing a log after a restart counts too.
+//! A replica that [waits](crate::waits) for distant peers or slow disks needs a longer backlog to stay busy. By Little's law, that is
+//! its rate times the wait. The rate is the highest that the replica has shown, so the backlog grows as in slow start, and an outage
+//! does not shrink it. Executing a log after a restart counts too. Only memory caps the backlog.
 //!
 //! Heartbeats and votes wait for the end of a burst. So a replica whose bursts take long reads fewer requests,
 //! which also makes its entries smaller. Packed requests count by their commands. On a core that is neither slow
@@ -18,21 +19,21 @@ use std::time::Duration;
 
 use qlab_kernel::Time;
 use qlab_kernel::limits::BURST_INPUTS_MAX;
+use qlab_parts::coordinator::COMMANDS_IN_PROGRESS_MAX;
 use qlab_transport::Room;
 
-/// Commands that may wait at a replica whose peers are near. With 2,048, so many commands of CASPaxos compete
-/// for their keys that some never succeed.
-const COMMANDS_MAX: usize = 512;
-/// As many more may wait as the replica has answered within so many round trips. A command takes up to three,
-/// so the backlog grows until a resource is full.
-const PERIOD_ROUND_TRIPS: u32 = 8;
-/// But only one for every so many microseconds of the round trip. That allows 333,000 commands per second, or
-/// half as many if each takes two round trips.
-const COMMAND_GAP_US: usize = 3;
-/// Bytes that may wait at a replica whose peers are near: two of the largest entries.
-const BYTES_MAX: usize = 2 << 20;
-/// Further bytes for each microsecond of the round trip, which allows 400 MB/s.
-const BYTES_PER_US: usize = 400;
+/// Commands that may always wait: enough to keep a core busy if nothing else takes time. With 2,048, so many commands of CASPaxos
+/// compete for their keys that some never succeed.
+const COMMANDS_BASE: usize = 512;
+/// The same in bytes: two of the largest entries.
+const BYTES_BASE: usize = 2 << 20;
+/// As many more may wait as the replica answers in so many phases. A command takes up to three round trips, and two syncs that
+/// each wait for the one before. So the backlog grows until a resource is full.
+const PHASES: u32 = 8;
+/// The shortest time over which a rate is taken. Answers come in batches.
+const PERIOD_MIN: Duration = Duration::from_millis(100);
+/// With another burst, a core would refuse requests as busy.
+const COMMANDS_MAX: usize = COMMANDS_IN_PROGRESS_MAX - 2 * BURST_COMMANDS_MAX;
 /// Answers that may wait for a client beyond QUIC's window. With more, that client is not read.
 pub(crate) const UNSENT_BYTES_MAX: usize = 1 << 20;
 /// The commands over which the mean size is taken, at most.
@@ -53,9 +54,10 @@ const CALM_BURSTS: u32 = 4;
 
 #[derive(Debug)]
 pub(crate) struct BackPressure {
-    /// Commands that may wait because of the distance, at most.
-    distant_commands_max: usize,
-    peak: PeakCount,
+    /// The time for which the backlog must last.
+    cover: Duration,
+    peak: PeakRate,
+    /// What the transport holds for a peer. With a larger backlog, it could drop messages.
     bytes_max: usize,
     /// A backup of a Byzantine system answers far more commands than it is sent.
     requested: MeanSize,
@@ -97,32 +99,32 @@ impl MeanSize {
     }
 }
 
-/// The most commands that were answered in one period.
+/// The highest rate at which commands were answered in one period.
 #[derive(Debug, Default)]
-struct PeakCount {
+struct PeakRate {
     period: Duration,
     ends_at: Time,
-    present: usize,
-    most: usize,
+    commands: usize,
+    per_s: f64,
 }
 
-impl PeakCount {
-    fn add(&mut self, now: Time, commands: usize) {
+impl PeakRate {
+    /// A period that begins now has the length `period`.
+    fn add(&mut self, now: Time, commands: usize, period: Duration) {
         if now >= self.ends_at {
-            (self.ends_at, self.present) = (now + self.period, 0);
+            (self.period, self.ends_at, self.commands) = (period, now + period, 0);
         }
-        self.present += commands;
-        self.most = self.most.max(self.present);
+        self.commands += commands;
+        self.per_s = self.per_s.max(self.commands as f64 / self.period.as_secs_f64());
     }
 }
 
 impl BackPressure {
-    pub(crate) fn new(round_trip: Duration) -> Self {
-        let round_trip_us = round_trip.as_micros() as usize;
+    pub(crate) fn new(bytes_max: usize) -> Self {
         Self {
-            distant_commands_max: round_trip_us / COMMAND_GAP_US,
-            peak: PeakCount { period: PERIOD_ROUND_TRIPS * round_trip, ..PeakCount::default() },
-            bytes_max: BYTES_MAX + round_trip_us * BYTES_PER_US,
+            cover: Duration::ZERO,
+            peak: PeakRate::default(),
+            bytes_max,
             requested: MeanSize::default(),
             answered: MeanSize::default(),
             requests_max: 2 * BURST_REQUESTS_MIN,
@@ -137,6 +139,11 @@ impl BackPressure {
         }
     }
 
+    /// One phase of a command now waits for so long.
+    pub(crate) fn set_phase(&mut self, phase: Duration) {
+        self.cover = PHASES * phase;
+    }
+
     pub(crate) fn requested(&mut self, commands: usize, bytes: usize) {
         self.requests += commands.max(1);
         if commands > 1 {
@@ -147,7 +154,7 @@ impl BackPressure {
     }
 
     pub(crate) fn answered(&mut self, now: Time, commands: usize, bytes: usize) {
-        self.peak.add(now, commands);
+        self.peak.add(now, commands, self.cover.max(PERIOD_MIN));
         self.answered.add(commands, bytes);
     }
 
@@ -158,7 +165,7 @@ impl BackPressure {
             self.last_packed = std::mem::take(&mut self.packed);
         }
         self.is_limited |=
-            std::mem::take(&mut self.requests).max(backlog) >= self.requests_max.min(COMMANDS_MAX);
+            std::mem::take(&mut self.requests).max(backlog) >= self.requests_max.min(COMMANDS_BASE);
         self.longest = self.longest.max(took);
         if took > BURST_TIME_MAX {
             self.requests_max = BURST_REQUESTS_MIN.max(self.requests_max / 2);
@@ -185,13 +192,15 @@ impl BackPressure {
 
     /// What the next burst may take from clients. `core_bytes` is what the core takes without a refusal.
     pub(crate) fn room(&self, backlog: usize, core_bytes: usize) -> Room {
-        let distant_commands = self.peak.most.min(self.distant_commands_max);
+        let waiting = (self.peak.per_s * self.cover.as_secs_f64()).round() as usize;
+        let backlog_max = (COMMANDS_BASE.min(self.requests_max) + waiting).min(COMMANDS_MAX);
         // One burst of packed requests must not fill the backlog, or its phases would overlap with no others.
-        if backlog >= COMMANDS_MAX.min(self.requests_max) + distant_commands && backlog > self.last_packed {
+        if backlog >= backlog_max && backlog > self.last_packed {
             return Room::NONE;
         }
-        let command_bytes = (self.requested.bytes() + self.answered.bytes()).clamp(1, self.bytes_max);
-        let bytes = self.bytes_max.saturating_sub(backlog * command_bytes).min(core_bytes);
+        let command_bytes = (self.requested.bytes() + self.answered.bytes()).clamp(1, BYTES_BASE);
+        let bytes_max = (BYTES_BASE + waiting * command_bytes).min(self.bytes_max);
+        let bytes = bytes_max.saturating_sub(backlog * command_bytes).min(core_bytes);
         let bytes = bytes.min(self.burst_bytes_max);
         // A command of a packed request costs less than a request.
         let commands_max =
@@ -210,41 +219,52 @@ impl BackPressure {
 mod tests {
     use super::*;
 
-    #[test]
-    fn small_commands_are_limited_by_their_number_and_large_ones_by_their_bytes() {
-        let backlog_max = |round_trip_ms, request_bytes, answer_bytes| {
-            let mut pressure = BackPressure::new(Duration::from_millis(round_trip_ms));
-            pressure.requests_max = BURST_INPUTS_MAX;
-            for _ in 0..3 * RECENT_COMMANDS {
-                pressure.requested(1, request_bytes);
-                pressure.answered(Time(1), 1, answer_bytes);
-            }
-            (0..).find(|backlog| pressure.room(*backlog, usize::MAX) == Room::NONE).unwrap()
-        };
-        assert_eq!([backlog_max(0, 256, 0), backlog_max(30, 256, 0)], [512, 10_512]);
-        assert_eq!([backlog_max(0, 1 << 16, 0), backlog_max(0, 0, 1 << 16)], [32, 32]);
-        assert_eq!(backlog_max(30, 1 << 16, 0), 216);
-        assert_eq!(backlog_max(0, 0, 8 << 20), 1);
-        assert_eq!(BackPressure::new(Duration::ZERO).room(0, 0), Room::NONE);
+    const BYTES_MAX: usize = 32 << 20;
+
+    fn backlog_max(pressure: &BackPressure) -> usize {
+        (0..).find(|backlog| pressure.room(*backlog, usize::MAX) == Room::NONE).unwrap()
     }
 
     #[test]
-    fn a_distant_replica_takes_what_it_has_answered_in_eight_round_trips_and_keeps_that_limit() {
-        let mut pressure = BackPressure::new(Duration::from_millis(30));
-        pressure.requests_max = BURST_INPUTS_MAX;
-        let mut backlog_max = |milliseconds: std::ops::Range<u64>, commands_per_ms| {
-            milliseconds.for_each(|ms| pressure.answered(Time(ms * 1_000_000), commands_per_ms, 0));
-            (0..).find(|backlog| pressure.room(*backlog, usize::MAX) == Room::NONE).unwrap()
+    fn small_commands_are_limited_by_their_number_and_large_ones_by_their_bytes() {
+        // One command in each millisecond.
+        let limit = |phase_ms, request_bytes, answer_bytes| {
+            let mut pressure = BackPressure::new(BYTES_MAX);
+            pressure.requests_max = BURST_INPUTS_MAX;
+            pressure.set_phase(Duration::from_millis(phase_ms));
+            for ms in 0..3 * RECENT_COMMANDS as u64 {
+                pressure.requested(1, request_bytes);
+                pressure.answered(Time(ms * 1_000_000), 1, answer_bytes);
+            }
+            backlog_max(&pressure)
         };
-        assert_eq!(backlog_max(0..0, 0), 512);
-        assert_eq!(backlog_max(0..2000, 5), 512 + 8 * 30 * 5);
-        assert_eq!(backlog_max(2000..4000, 0), 512 + 8 * 30 * 5, "an outage");
-        assert_eq!(backlog_max(4000..5000, 300), 10_512);
+        assert_eq!([limit(0, 256, 0), limit(30, 256, 0)], [512, 512 + 240]);
+        assert_eq!([limit(0, 1 << 16, 0), limit(0, 0, 1 << 16)], [32, 32]);
+        assert_eq!([limit(30, 1 << 16, 0), limit(300, 1 << 16, 0)], [32 + 240, BYTES_MAX >> 16]);
+        assert_eq!(limit(0, 0, 8 << 20), 1);
+        assert_eq!(BackPressure::new(BYTES_MAX).room(0, 0), Room::NONE);
+    }
+
+    #[test]
+    fn a_replica_takes_what_it_answers_in_eight_phases_at_its_highest_rate() {
+        let mut pressure = BackPressure::new(BYTES_MAX);
+        pressure.requests_max = BURST_INPUTS_MAX;
+        let mut limit = |phase_ms, milliseconds: std::ops::Range<u64>, commands_per_ms| {
+            pressure.set_phase(Duration::from_millis(phase_ms));
+            milliseconds.for_each(|ms| pressure.answered(Time(ms * 1_000_000), commands_per_ms, 0));
+            backlog_max(&pressure)
+        };
+        assert_eq!(limit(30, 0..0, 0), 512);
+        assert_eq!(limit(30, 0..2000, 5), 512 + 8 * 30 * 5);
+        assert_eq!(limit(30, 2000..4000, 0), 512 + 8 * 30 * 5, "an outage");
+        assert_eq!(limit(30, 4000..5000, 600), 512 + 8 * 30 * 600);
+        assert_eq!(limit(0, 0..0, 0), 512, "a slow disk is quick again");
+        assert_eq!(limit(200, 0..0, 0), COMMANDS_MAX);
     }
 
     #[test]
     fn short_bursts_take_few_packed_requests() {
-        let mut pressure = BackPressure::new(Duration::ZERO);
+        let mut pressure = BackPressure::new(BYTES_MAX);
         assert_eq!(pressure.room(0, usize::MAX).commands, Some(256));
         pressure.requests_max = BURST_INPUTS_MAX;
         assert_eq!(pressure.room(0, usize::MAX).commands, Some(8192));
@@ -252,7 +272,7 @@ mod tests {
 
     #[test]
     fn one_burst_of_packed_requests_does_not_fill_the_backlog() {
-        let mut pressure = BackPressure::new(Duration::ZERO);
+        let mut pressure = BackPressure::new(BYTES_MAX);
         (0..10).for_each(|_| pressure.requested(64, 6400));
         pressure.end_burst(Time(0), Time(0), 640);
         assert_eq!([640, 641].map(|backlog| pressure.room(backlog, usize::MAX).is_open()), [true, false]);
@@ -260,7 +280,7 @@ mod tests {
 
     #[test]
     fn a_long_turn_halves_the_bytes_of_a_burst_and_a_short_one_doubles_them() {
-        let mut pressure = BackPressure::new(Duration::ZERO);
+        let mut pressure = BackPressure::new(BYTES_MAX);
         pressure.requested(1, 16 << 10);
         let commands = [10, 80, 80, 80, 80, 80, 40, 10, 10].map(|turn_ms| {
             let Room { frames, commands, .. } = pressure.room(0, usize::MAX);
@@ -274,7 +294,7 @@ mod tests {
 
     #[test]
     fn a_backup_that_only_answers_does_not_take_its_commands_for_large_ones() {
-        let mut pressure = BackPressure::new(Duration::ZERO);
+        let mut pressure = BackPressure::new(BYTES_MAX);
         pressure.requested(1, 24);
         (0..100_000).for_each(|_| pressure.answered(Time(1), 10, 10_000));
         assert_eq!(pressure.room(100, usize::MAX).commands, Some(2 * pressure.requests_max));
@@ -283,7 +303,7 @@ mod tests {
     #[test]
     fn bursts_are_short_on_a_slow_core_and_soon_full_on_a_fast_one() {
         let bursts = |request_us| {
-            let (mut pressure, mut now) = (BackPressure::new(Duration::ZERO), Time(0));
+            let (mut pressure, mut now) = (BackPressure::new(BYTES_MAX), Time(0));
             let burst = |_| {
                 let (began, requests) = (now, pressure.room(0, usize::MAX).frames);
                 (0..requests).for_each(|_| pressure.requested(1, 100));

@@ -54,6 +54,8 @@ pub(crate) struct Clients {
     growing: Option<(LinkId, usize)>,
     /// Bytes of earlier bursts that connections have not sent yet. Kept only if every session is answered.
     queued: FxHashMap<LinkId, usize>,
+    /// The connections that were backed up when the core was last told.
+    backed_up: BTreeSet<LinkId>,
     leader: Option<NodeId>,
     leader_changes: u64,
 }
@@ -99,6 +101,7 @@ impl Clients {
             client_bytes: FxHashMap::default(),
             growing: None,
             queued: FxHashMap::default(),
+            backed_up: BTreeSet::new(),
             leader: None,
             leader_changes: 0,
         }
@@ -186,6 +189,21 @@ impl Clients {
             *bytes = queued_bytes(*client);
             *bytes > 0
         });
+    }
+
+    /// Learns which connections are backed up. Returns their sessions if that has changed.
+    pub(crate) fn note_backed_up(&mut self, links: &BTreeSet<LinkId>) -> Option<Vec<SessionId>> {
+        if self.backed_up == *links {
+            return None;
+        }
+        self.backed_up.clone_from(links);
+        let routes = self.routes.iter().filter(|(_, _, route)| links.contains(&route.link));
+        Some(routes.map(|(session, ..)| *session).collect())
+    }
+
+    /// Whether a connection has room again, now that only `links` are backed up.
+    pub(crate) fn has_drained(&self, links: &BTreeSet<LinkId>) -> bool {
+        !self.backed_up.is_subset(links)
     }
 
     /// Takes the answers gathered so far: one frame for each client, or more if they are long.

@@ -12,7 +12,7 @@ use qlab_driver::News;
 use qlab_journal::{Counters, JournalThread, Pressure};
 use qlab_kernel::client::split_request;
 use qlab_kernel::limits::BURST_INPUTS_MAX;
-use qlab_kernel::{Event, Index, Lsn, NodeId, NodeSet, Request, Sink, Ticket, Time};
+use qlab_kernel::{Event, Index, Lane, Lsn, NodeId, NodeSet, Request, Sink, Ticket, Time, WireError};
 use qlab_os::model::{self, census};
 use qlab_parts::votes::introduction::Introduction;
 use qlab_parts::votes::withholding::{Delivery, KEPT_BYTES_MAX, Withheld};
@@ -28,6 +28,7 @@ use crate::observed::Observations;
 use crate::paths::Paths;
 use crate::trace::Tracer;
 use crate::usage::Memory;
+use crate::waits::Waits;
 use crate::waker::Waker;
 use crate::{clock, counted};
 
@@ -103,6 +104,7 @@ pub(crate) struct Host<'a> {
     /// Time for which the loop looks for news before it sleeps.
     pub(crate) spin: Duration,
     pub(crate) back_pressure: BackPressure,
+    pub(crate) waits: Waits,
     pub(crate) core_clock: CoreClock,
     pub(crate) memory: Memory,
 }
@@ -128,6 +130,9 @@ impl Host<'_> {
                 return Err(anyhow!(reason.clone()).context(JOURNAL_FAILED));
             }
             arrivals.drain(..).for_each(|arrival| self.take_arrival(arrival));
+            if let Some(sessions) = self.clients.note_backed_up(self.endpoint.backed_up_clients()) {
+                self.replica.set_backed_up(sessions);
+            }
             self.replica.burst(now, durable, self.paths.read(&mut self.endpoint, now));
             self.counts.bursts += 1;
             self.carry_out(host_now, now + EXECUTION_TIME_MAX)?;
@@ -138,6 +143,9 @@ impl Host<'_> {
     fn wait(&mut self, burst_began: Time, arrivals: &mut Vec<Arrival>) -> Option<Line> {
         let (began, backlog) = (clock::now(), self.replica.backlog());
         self.back_pressure.end_burst(burst_began, began, backlog);
+        let sync_ns = self.journal_counters.sync_ns.load(Ordering::Relaxed);
+        self.waits.set_own_sync_time(Duration::from_nanos(sync_ns));
+        self.back_pressure.set_phase(self.waits.phase());
         let room = match self.pressure {
             Pressure::High => Room::NONE,
             Pressure::Room if self.replica.has_postponed() => Room::NONE,
@@ -174,7 +182,9 @@ impl Host<'_> {
 
     /// Whether there are inputs that did not come from a connection.
     fn has_news(&self) -> bool {
-        self.replica.has_news(self.durability.lsn()) || self.durability.failure.get().is_some()
+        self.replica.has_news(self.durability.lsn())
+            || self.durability.failure.get().is_some()
+            || self.clients.has_drained(self.endpoint.backed_up_clients())
     }
 
     fn time_to_deadline(&self) -> Duration {
@@ -186,8 +196,8 @@ impl Host<'_> {
 
     fn take_arrival(&mut self, arrival: Arrival) {
         match arrival {
-            Arrival::Peer { from, frame, .. } => {
-                if let Err(error) = self.replica.add_message(from, frame) {
+            Arrival::Peer { from, lane, frame } => {
+                if let Err(error) = self.take_message(from, lane, frame) {
                     tracing::warn!(%from, %error, "a peer sent a frame that cannot be decoded");
                     self.endpoint.reject_peer(from);
                 }
@@ -220,8 +230,18 @@ impl Host<'_> {
                 tracing::info!(%node, "peer connected");
                 self.paths.note_loss(node);
             }
-            Arrival::PeerDown(node) => tracing::info!(%node, "peer disconnected"),
+            Arrival::PeerDown(node) => {
+                tracing::info!(%node, "peer disconnected");
+                self.waits.forget(node);
+            }
         }
+    }
+
+    fn take_message(&mut self, from: NodeId, lane: Lane, mut frame: Bytes) -> Result<(), WireError> {
+        if lane != Lane::Datagram {
+            self.waits.take_header(from, &mut frame)?;
+        }
+        self.replica.add_message(from, frame)
     }
 
     fn take_request(&mut self, from: LinkId, frame: Bytes) {
@@ -254,7 +274,7 @@ impl Host<'_> {
     /// Carries out the replica's effects. `until` limits a leader's execution, by the core's clock.
     pub(crate) fn carry_out(&mut self, now: Time, until: Time) -> anyhow::Result<()> {
         self.pressure = self.replica.write(now, &mut self.journal).context(JOURNAL_FAILED)?;
-        self.replica.send(&mut self.endpoint, &mut self.paths, &mut self.counts);
+        self.replica.send(&self.waits.header(), &mut self.endpoint, &mut self.paths, &mut self.counts);
         self.replica.observe(now, &mut self.tracer, &mut self.observations);
         self.clients.note_queues(|client| self.endpoint.queued_bytes(client));
         let (elected_before, is_counted) = (self.counts.elected, model::is_counted());
@@ -318,6 +338,7 @@ impl Host<'_> {
             Order::Link { delay_ms, jitter_ms, loss } => {
                 let (delay, jitter) = (Duration::from_millis(delay_ms), Duration::from_millis(jitter_ms));
                 self.link()?.set(LinkRule { delay, jitter, loss, ..LinkRule::default() });
+                self.waits.set_delay(delay + jitter);
             }
             Order::Partition { from } => self.link()?.cut(&from, &from),
             Order::Cut { to, from } => self.link()?.cut(&to, &from),

@@ -5,8 +5,8 @@ use qlab_driver::{News, Replica};
 use qlab_journal::{JournalThread, Pressure};
 use qlab_kernel::path::Path;
 use qlab_kernel::{
-    Batch, Chain, Input, Lane, Lsn, Message, NodeId, NodeSet, Outgoing, Protocol, Request, Ticket, Time,
-    Wire, WireError,
+    Batch, Chain, Input, Lane, Lsn, Message, NodeId, NodeSet, Outgoing, Protocol, Request, SessionId, Sink,
+    Ticket, Time, Wire, WireError,
 };
 use qlab_machines::RestoreError;
 use qlab_os::model::{self, Work};
@@ -28,9 +28,11 @@ pub(crate) trait Hosted {
     fn repeat_outcomes(&self, batch: &Batch, clients: &mut Clients) -> bool;
     fn add_yield(&mut self, to: Option<NodeId>);
     fn change_members(&mut self, voters: NodeSet);
+    fn set_backed_up(&mut self, sessions: Vec<SessionId>);
     fn burst(&mut self, now: Time, durable: Lsn, paths: &[Path]);
     fn write(&mut self, now: Time, journal: &mut JournalThread) -> anyhow::Result<Pressure>;
-    fn send(&mut self, endpoint: &mut Endpoint, paths: &mut Paths, counts: &mut Status);
+    /// Each frame on a stream begins with `header`.
+    fn send(&mut self, header: &[u8], endpoint: &mut Endpoint, paths: &mut Paths, counts: &mut Status);
     fn observe(&mut self, now: Time, tracer: &mut Tracer, observations: &mut Observations);
     fn serve(
         &mut self,
@@ -96,9 +98,16 @@ impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
         self.replica.driver_mut().core_mut().change_members(voters);
     }
 
+    fn set_backed_up(&mut self, sessions: Vec<SessionId>) {
+        self.replica.driver_mut().set_backed_up(sessions);
+    }
+
     fn burst(&mut self, now: Time, durable: Lsn, paths: &[Path]) {
         self.replica.driver_mut().set_paths(paths);
         let signed_before = self.is_counted.then(|| self.signatures(now));
+        if self.is_counted && self.replica.deadline().is_some_and(|deadline| deadline <= now) {
+            model::census::report(|census| census.timeouts += 1);
+        }
         self.tamper.hear(now, &mut self.inputs);
         let change_effects = |effects: &mut _| self.tamper.speak(now, effects);
         self.replica.burst((now, clock::wall()), durable, self.inputs.drain(..), change_effects);
@@ -116,14 +125,20 @@ impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
         Ok(journal.submit(driver.records(), driver.needed_from(), driver.awaited())?)
     }
 
-    fn send(&mut self, endpoint: &mut Endpoint, paths: &mut Paths, counts: &mut Status) {
+    fn send(&mut self, header: &[u8], endpoint: &mut Endpoint, paths: &mut Paths, counts: &mut Status) {
         for Outgoing { to, message, .. } in self.replica.driver_mut().take_sends() {
             counts.messages += 1;
             if self.is_counted {
                 counted::sent(&message);
             }
             let lane = message.lane();
-            if endpoint.send(to, lane, |sink| message.encode(sink)).is_err() && lane != Lane::Datagram {
+            let sent = endpoint.send(to, lane, |sink| {
+                if lane != Lane::Datagram {
+                    sink.put(header);
+                }
+                message.encode(sink);
+            });
+            if sent.is_err() && lane != Lane::Datagram {
                 paths.note_loss(to);
             }
         }

@@ -51,6 +51,7 @@ mod taken;
 mod tamper;
 pub mod trace;
 mod usage;
+mod waits;
 mod waker;
 
 pub use tamper::{Honest, Tamper};

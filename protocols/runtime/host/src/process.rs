@@ -36,6 +36,7 @@ use crate::records::decode;
 use crate::tamper::Tamper;
 use crate::trace::{JournalTrace, Tracer};
 use crate::usage::Memory;
+use crate::waits::Waits;
 use crate::waker::Waker;
 use crate::{clock, earlier};
 
@@ -108,6 +109,8 @@ fn serve_any(
     let journal_trace = JournalTrace::default();
     let tracer = Tracer::new(journal_trace.clone());
     thread.observe_syncs(move |took| journal_trace.synced(took));
+    let peer_bytes_max =
+        Options::default().bulk_queue_bytes_max + sizing.tuning.stream_window_bytes() as usize;
     let mut host = Host {
         replica,
         every_replica_answers,
@@ -126,7 +129,12 @@ fn serve_any(
         observations: Observations::default(),
         tracer,
         spin: Duration::from_micros(config.spin_us),
-        back_pressure: BackPressure::new(Duration::from_micros(config.round_trip_us)),
+        back_pressure: BackPressure::new(peer_bytes_max),
+        waits: Waits::new(
+            NodeId(config.node),
+            config.replicas.len(),
+            Duration::from_micros(config.round_trip_us),
+        ),
         core_clock: CoreClock::new(config.oscillator),
         memory,
     };

@@ -124,6 +124,7 @@ mod modelled_disk;
 mod mutants;
 pub mod options;
 mod recovery;
+mod sync_time;
 pub mod thread;
 pub mod volatile_disk;
 

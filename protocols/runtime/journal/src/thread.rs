@@ -19,6 +19,7 @@ use qlab_os::thread::JoinHandle;
 use crate::group::Group;
 use crate::journal::Statistics;
 use crate::options::Durability;
+use crate::sync_time::SyncTime;
 use crate::{Disk, Journal, JournalError};
 
 /// Time without a commit after which the mark is synced.
@@ -57,6 +58,8 @@ pub struct Counters {
     pub commit_ns_total: AtomicU64,
     /// Time of the slowest commit, in nanoseconds.
     pub commit_ns_max: AtomicU64,
+    /// Time that recent commits have taken apart from their bytes, in nanoseconds.
+    pub sync_ns: AtomicU64,
 }
 
 /// Handle to a journal on its own thread. Dropping it commits all submitted records and ends the thread.
@@ -206,6 +209,7 @@ struct Queue {
     marked_at: Option<Instant>,
     /// Time that the last commit took.
     last_commit: Duration,
+    sync_time: SyncTime,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -236,6 +240,7 @@ impl Shared {
             phase: Phase::Running,
             marked_at: None,
             last_commit: Duration::ZERO,
+            sync_time: SyncTime::default(),
         });
         let (work, room) = (Condvar::default(), Condvar::default());
         Self { queue, work, room, delay_ns: AtomicU64::new(0), counters, observer: OnceLock::new() }
@@ -399,6 +404,7 @@ impl<D: Disk, F: FnMut(Lsn), G: FnOnce(JournalError)> Writer<D, F, G> {
             return Ok(());
         }
         queue.is_due = false;
+        let bytes = queue.group.payload_bytes();
         self.journal.take(&mut queue.group);
         drop(queue);
         shared.room.notify_one();
@@ -415,6 +421,8 @@ impl<D: Disk, F: FnMut(Lsn), G: FnOnce(JournalError)> Writer<D, F, G> {
         }
         let mut queue = shared.lock();
         queue.last_commit = end - start;
+        let sync_time = queue.sync_time.note(bytes, end - start);
+        shared.counters.sync_ns.store(sync_time.as_nanos() as u64, Ordering::Relaxed);
         let is_new = queue.marked_at.is_none();
         queue.marked_at = self.journal.has_unsynced_mark().then_some(end);
         if is_new {

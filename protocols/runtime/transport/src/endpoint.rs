@@ -1,6 +1,6 @@
 //! The network endpoint of a replica.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::BorrowedFd;
@@ -119,6 +119,8 @@ pub struct Endpoint {
     client_room: Room,
     /// A client is not read while more bytes wait in its queue, and is listed here meanwhile.
     answer_bytes_max: usize,
+    /// The clients for which more than that waits.
+    backed_up_clients: BTreeSet<LinkId>,
     stalled_clients: Vec<LinkId>,
 }
 
@@ -154,6 +156,7 @@ impl Endpoint {
             readable_clients: VecDeque::new(),
             client_room: Room::for_frames(usize::MAX),
             answer_bytes_max: usize::MAX,
+            backed_up_clients: BTreeSet::new(),
             stalled_clients: Vec::new(),
         })
     }
@@ -220,8 +223,16 @@ impl Endpoint {
         let queued = self.network.push(Some(to), Lane::Control, encode);
         if queued == Err(Dropped::QueueFull) {
             self.cut_off_client(to, Refused::SlowClient, CloseReason::SlowClient);
+        } else if self.network.queued_bytes(to) > self.answer_bytes_max {
+            self.backed_up_clients.insert(to);
         }
         queued
+    }
+
+    /// The clients for which more bytes wait than [`limit_answers`](Self::limit_answers) allows.
+    #[must_use]
+    pub const fn backed_up_clients(&self) -> &BTreeSet<LinkId> {
+        &self.backed_up_clients
     }
 
     /// Bytes in the queue of a client's connection.
@@ -239,10 +250,11 @@ impl Endpoint {
     /// Sends everything that is queued.
     pub fn flush(&mut self) {
         self.network.flush();
-        if self.stalled_clients.is_empty() {
+        if self.backed_up_clients.is_empty() {
             return;
         }
-        let has_room = |client: &mut LinkId| self.network.queued_bytes(*client) <= self.answer_bytes_max;
+        self.backed_up_clients.retain(|client| self.network.queued_bytes(*client) > self.answer_bytes_max);
+        let has_room = |client: &mut LinkId| !self.backed_up_clients.contains(client);
         self.readable_clients.extend(self.stalled_clients.extract_if(.., has_room));
     }
 
@@ -416,7 +428,7 @@ impl Endpoint {
         while room.is_open()
             && let Some(from) = self.readable_clients.pop_front()
         {
-            if self.network.queued_bytes(from) > self.answer_bytes_max {
+            if self.backed_up_clients.contains(&from) {
                 self.stalled_clients.push(from);
                 continue;
             }

@@ -23,6 +23,10 @@ pub struct Census {
     pub sends: u64,
     /// The contents of all datagrams.
     pub datagram_bytes: u64,
+    /// Messages of replicas and clients, without those of the transport.
+    pub messages: u64,
+    /// Bursts in which a timer of a replica was due.
+    pub timeouts: u64,
     /// Times that a replica became leader.
     pub elections: u64,
     /// The commands that waited at a replica when it reported its status.
@@ -76,6 +80,8 @@ impl Census {
             wake_ups: self.wake_ups - before.wake_ups,
             sends: self.sends - before.sends,
             datagram_bytes: self.datagram_bytes - before.datagram_bytes,
+            messages: self.messages - before.messages,
+            timeouts: self.timeouts - before.timeouts,
             elections: self.elections - before.elections,
             reported_backlog: self.reported_backlog - before.reported_backlog,
             commands: self.commands - before.commands,
@@ -115,6 +121,7 @@ pub fn is_real_error(error: &(dyn Error + 'static)) -> bool {
 pub fn report_message(kind: &str, bytes: usize) {
     with(|model| {
         model.digest.add(bytes as u64);
+        model.census.messages += 1;
         let Some(Period { traffic, .. }) = model.periods.last_mut() else { return };
         let traffic = match traffic.get_mut(kind) {
             Some(traffic) => traffic,
