@@ -217,6 +217,7 @@ pub struct Recorder {
     /// The time in which a connection had a full congestion window; of several generators, the longest.
     #[serde(default)]
     congested_ns: u64,
+    held_ns: u64,
 }
 
 impl Recorder {
@@ -242,6 +243,7 @@ impl Recorder {
             groups: Vec::new(),
             retries: Vec::new(),
             congested_ns: 0,
+            held_ns: 0,
         }
     }
 
@@ -331,6 +333,18 @@ impl Recorder {
         self.congested_ns
     }
 
+    /// Records a time in which the generator's own window set the throughput.
+    pub fn held_back(&mut self, time_ns: std::ops::Range<u64>) {
+        self.held_ns +=
+            time_ns.end.min(self.window.end_ns).saturating_sub(time_ns.start.max(self.window.start_ns));
+    }
+
+    /// That time within the measured window; of several generators, the longest.
+    #[must_use]
+    pub const fn held_ns(&self) -> u64 {
+        self.held_ns
+    }
+
     /// Records that a lock was granted at `now_ns`, after its last holder had released it, or had died if `dead`, at `left_ns`.
     pub fn handed_over(&mut self, left_ns: u64, dead: bool, now_ns: u64) {
         if self.window.contains(now_ns) {
@@ -382,6 +396,7 @@ impl Recorder {
             self.add_retries(slice, *commands);
         }
         self.congested_ns = self.congested_ns.max(other.congested_ns);
+        self.held_ns = self.held_ns.max(other.held_ns);
         self.answers.merge(&other.answers);
         self.add_groups(other, 0);
         self.tracked.extend(&other.tracked);
@@ -394,6 +409,7 @@ impl Recorder {
         let later_ns = turn.window.start_ns.saturating_sub(self.window.start_ns);
         self.add_totals(turn);
         self.congested_ns += turn.congested_ns;
+        self.held_ns += turn.held_ns;
         self.tracked.extend(turn.tracked.iter().map(|write| TrackedWrite {
             intended_ns: write.intended_ns + later_ns,
             completed_ns: write.completed_ns + later_ns,

@@ -59,6 +59,7 @@ pub fn spec(trial: &Trial<'_>) -> Spec {
         values: point.values.clone(),
         sessions: point.connections as usize,
         window: point.window().into(),
+        slowdown: point.slowdown(),
         pack: point.pack,
         preload: point.preloads(),
         verify: point.verifies(),

@@ -26,6 +26,8 @@ use crate::measure::effects::undisturbed_slices;
 const GENERATOR_CPU_SHARE_MAX: f64 = 0.9;
 /// The median lag above which a busy generator is the bottleneck of an open loop. It can be busy and still on time.
 const GENERATOR_LAG_NS_MAX: u64 = 1_000_000;
+/// Share of the time above which a full window of the generator has set the p99, or the throughput.
+const HELD_SHARE_MAX: f64 = 0.01;
 /// Errors and unknown outcomes per operation above which a row is suspect.
 const ERROR_SHARE_SUSPECT: f64 = 0.001;
 /// Errors and unknown outcomes per operation above which a row is invalid.
@@ -85,7 +87,8 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
         !facts.is_searched && facts.measured.window.counted_turns().any(|turn| turn.noise.is_some());
     let doubts = [
         (
-            generator_share > GENERATOR_CPU_SHARE_MAX && (!facts.is_open_loop || facts.lags()),
+            generator_share > GENERATOR_CPU_SHARE_MAX && (!facts.is_open_loop || facts.lags())
+                || is_held_back(facts.measured),
             Reason::GeneratorBound,
         ),
         (facts.is_late() && !is_noisy, Reason::LateSend),
@@ -120,10 +123,16 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
     (validity, reasons)
 }
 
-/// Marks a row whose turns a continuous window has contradicted, in its own round or in the first.
-pub(crate) fn mark_unsteady(cell: &mut Cell) {
-    if !cell.reasons.contains(&Reason::NotSteady) {
-        cell.reasons.push(Reason::NotSteady);
+/// Whether the generator's window of unanswered requests was full although the system had no long queue.
+fn is_held_back(measured: &Measurement) -> bool {
+    let recorder = &measured.outcome.recorder;
+    recorder.held_ns() as f64 > HELD_SHARE_MAX * recorder.window().len_ns() as f64
+}
+
+/// Adds a doubt that another measurement of the run has raised.
+pub(crate) fn mark(cell: &mut Cell, reason: Reason) {
+    if !cell.reasons.contains(&reason) {
+        cell.reasons.push(reason);
     }
     if cell.validity == Validity::Valid {
         cell.validity = Validity::Suspect;
@@ -155,7 +164,10 @@ pub fn remarks(cell: &Cell, measured: &Measurement) -> Vec<String> {
              with --read-fraction, or set dynamo.conflicts = \"last-writer-wins\" in a plan"
         )
     });
-    silence.into_iter().chain(clock).chain(siblings).collect()
+    let held = is_held_back(measured).then(|| {
+        "the load generator had as many unanswered requests as it allows, so the system may take a higher load".to_owned()
+    });
+    silence.into_iter().chain(held).chain(clock).chain(siblings).collect()
 }
 
 /// The uncertainty of the load generators' clocks, if it is long compared with the median response.

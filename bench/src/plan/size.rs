@@ -1,6 +1,9 @@
 //! Whether a cell fits: its state into the replicas' stores, and its outstanding requests into their queues.
 
-use qlab_kernel::limits::{SESSIONS_CEILING, SESSIONS_MAX};
+use std::time::Duration;
+
+use qlab_host::process::CLIENT_QUEUE_BYTES;
+use qlab_kernel::limits::{SESSION_WINDOW, SESSIONS_CEILING, SESSIONS_MAX};
 use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::history::KEY_BYTES;
 use qlab_machines::kv::{ENTRY_BYTES, STORE_BYTES_MAX};
@@ -8,8 +11,9 @@ use qlab_parts::images::log_between_images;
 use qlab_quorum::dynamo::SIBLINGS_BYTES_MAX;
 use qlab_report::numbers::{bytes, count};
 use qlab_system::Keys;
+use qlab_system::distance::PATH_BYTES_PER_MS;
 
-use super::{Load, Point};
+use super::{Kind, Load, Point};
 use crate::registry::Registry;
 
 /// Most connections to a system with a log. Each has a session, and a quarter of the table is left for those that clients have given up.
@@ -20,22 +24,60 @@ const CONNECTIONS_WITHOUT_LOG_MAX: u32 = SESSIONS_MAX as u32 / 4 * 3;
 const CONNECTIONS_OF_ANY_CELL: u32 = 1024;
 /// Most bytes of one value for each connection, if there are more connections than that.
 const VALUES_OF_CONNECTIONS_BYTES_MAX: u32 = 128 << 20;
-/// Highest number of unanswered requests of one connection.
+/// Highest number of unanswered requests of one connection to near replicas.
 const WINDOW_MAX: u32 = 4096;
-/// Most bytes of the values in all unanswered requests. With more, replicas need longer than clients wait before they retry.
+/// One more for so many microseconds of an operation's travel, up to the window of a session.
+const REQUEST_GAP_US: u128 = 20;
+/// Most bytes of the values in all unanswered requests to near replicas. With more, replicas need longer than clients wait before they retry.
 const UNANSWERED_BYTES_MAX: u64 = 16 << 20;
+/// The values of one connection's reads and writes must fit into its queues, with their headers.
+const CONNECTION_BYTES_MAX: u64 = CLIENT_QUEUE_BYTES as u64 / 2;
 /// Bytes that a replica needs for each byte of its state, in memory and on disk: state, log and snapshot.
 const BYTES_PER_STATE_BYTE: u64 = 3;
 /// The default of `snapshot_log_bytes`. A state of about this size has a log that is longer than itself.
 pub(super) const SNAPSHOT_LOG_BYTES: u64 = 64 << 20;
 
 impl Point {
-    /// Unanswered requests that one connection may have: fewer where values are large. Those of a closed loop divide among the groups.
+    /// Unanswered requests that one connection may have: fewer where values are large, and more where operations travel far. Those of a
+    /// closed loop divide among the groups.
     pub fn window(&self) -> u32 {
         let groups = if self.load.rate_per_s().is_none() { u64::from(self.groups) } else { 1 };
-        let values =
-            groups * UNANSWERED_BYTES_MAX / u64::from(self.values.largest()) / u64::from(self.connections);
-        u32::try_from(values).unwrap_or(u32::MAX).clamp(1, WINDOW_MAX)
+        let bytes = groups * self.unanswered_bytes_max() / u64::from(self.connections);
+        let values = bytes.min(groups * CONNECTION_BYTES_MAX) / u64::from(self.values.largest());
+        values.clamp(1, self.requests_max().into()) as u32
+    }
+
+    /// What the planned faults add to the time of a write. It may need two syncs, and each of those may wait for the one before.
+    pub(crate) fn slowdown(&self) -> Duration {
+        let (mut disk, mut network) = (Duration::ZERO, Duration::ZERO);
+        for fault in self.faults.faults() {
+            match fault.kind {
+                Kind::SlowDisk(_, delay) => disk = disk.max(delay),
+                Kind::Delay(delay) => network = network.max(delay),
+                _ => {}
+            }
+        }
+        4 * disk + 2 * network * self.round_trips()
+    }
+
+    /// Those of an operation: to its replica, and from there to a quorum.
+    fn round_trips(&self) -> u32 {
+        1 + self.system.about().quorum_round_trips
+    }
+
+    /// The time that an operation takes without any queue, as far as the plan knows it.
+    fn travel_time(&self) -> Duration {
+        self.round_trips() * self.round_trip() + self.slowdown()
+    }
+
+    fn requests_max(&self) -> u32 {
+        (u128::from(WINDOW_MAX) + self.travel_time().as_micros() / REQUEST_GAP_US).min(SESSION_WINDOW.into())
+            as u32
+    }
+
+    /// The values on their way have the bandwidth for which QUIC's windows are sized.
+    fn unanswered_bytes_max(&self) -> u64 {
+        UNANSWERED_BYTES_MAX + (PATH_BYTES_PER_MS * self.travel_time().as_millis()) as u64
     }
 
     /// Bytes that all replicas together need for the keys that are written before the load; 0 if none are.
@@ -113,7 +155,7 @@ impl Point {
     /// Says why a closed loop has too many outstanding requests.
     fn too_many(&self, values: &str, unanswered_max: u32) -> String {
         let Self { load, connections, .. } = self;
-        if self.window() == WINDOW_MAX {
+        if self.window() == self.requests_max() {
             return format!(
                 "load {load} needs more connections: {connections} connections allow {unanswered_max} outstanding requests"
             );
@@ -121,7 +163,7 @@ impl Point {
         format!(
             "load {load} is too high with {values}: at most {unanswered_max} requests on {connections} connections can be outstanding, \
              because their values may take {} together",
-            bytes(UNANSWERED_BYTES_MAX as f64)
+            bytes(self.unanswered_bytes_max().min(CONNECTION_BYTES_MAX * u64::from(*connections)) as f64)
         )
     }
 
@@ -190,6 +232,19 @@ mod tests {
             assert_eq!(point(&format!("{cell}\ndatagram_bytes = 1452")), Ok(expected));
         }
         assert!(point("system = \"etcd\"\ndatagram_bytes = 1452").unwrap_err().contains("datagram_bytes"));
+    }
+
+    #[test]
+    fn the_window_follows_the_time_that_an_operation_travels() {
+        let window = |cell: &str| point(&format!("keys = 10\nload = 'open:100'\n{cell}")).unwrap().window();
+        let far = "sites = 'virginia+ireland'";
+        // Two round trips of 74 ms hold 29.6 MB.
+        assert_eq!(window(&format!("{far}\nvalue_bytes = 131072")), 8 + 14);
+        assert_eq!(window(&format!("{far}\nvalue_bytes = 131072\nsystem = 'abd'")), 8 + 21);
+        assert_eq!(window(&format!("{far}\nvalue_bytes = 131072\nconnections = 1")), 256);
+        assert_eq!(window(far), 8192);
+        assert_eq!(window("value_bytes = 131072\nfaults = 'slow-disk:50ms@1s/1s'"), 8 + 19);
+        assert_eq!(window("value_bytes = 131072\nfaults = 'delay:50ms@1s/1s'"), 8 + 19);
     }
 
     #[test]

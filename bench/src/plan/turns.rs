@@ -68,10 +68,14 @@ impl Point {
             is_gentle.then_some(OUTSTANDING_GENTLE),
             (self.machine.kind == MachineKind::Locks).then_some(OWNERS_MAX as u32),
         ];
-        // Several generators divide requests and connections with different roundings.
-        let room = (self.window() * self.connections / self.generators.min(2)).max(self.generators);
-        let last = limits.into_iter().flatten().fold(room, u32::min);
+        let last = limits.into_iter().flatten().fold(self.outstanding_in_windows(), u32::min);
         OUTSTANDING_FIRST.max(self.generators).min(last)..=last
+    }
+
+    /// The deepest closed loop that the windows of its load generators hold.
+    pub(crate) fn outstanding_in_windows(&self) -> u32 {
+        // Several generators divide requests and connections with different roundings.
+        (self.window() * self.connections / self.generators.min(2)).max(self.generators)
     }
 
     /// The median latency up to which `saturate` goes. Beyond it, the slowest requests would time out and be sent again.

@@ -40,6 +40,9 @@ pub(super) struct Carried {
     pub(super) idle_faults: Vec<String>,
     /// The outstanding requests that `saturate` has found in the first round, by the point's place in the plan.
     pub(super) saturating: BTreeMap<usize, u32>,
+    /// The places of the points whose throughput still grew when `saturate` reached the load generator's window.
+    #[serde(default)]
+    pub(super) window_bound: BTreeSet<usize>,
     /// The steps in which a cluster that already runs has lost its leader or a replica, or has raised an alarm.
     pub(super) harmed: BTreeSet<String>,
     /// The places of the points whose turns a continuous window has contradicted.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use indicatif::ProgressBar;
 use qlab_report::internal::{Conditions, Extras, Mark, Origin};
-use qlab_report::{Cell, CellKey, Health, Manifest, RunWriter, Status, Verdict};
+use qlab_report::{Cell, CellKey, Health, Manifest, Reason, RunWriter, Status, Verdict};
 
 use super::checkpoint::{CLUSTER_FILE, Carried, Resumed, Start, State};
 use super::job::{Job, Measured, Row, Series};
@@ -144,7 +144,7 @@ impl<'a> Results<'a> {
             self.carried.unsustained.insert(job.slot.point);
         }
         if self.carried.unsustained.contains(&job.slot.point) {
-            validity::mark_unsteady(&mut measured.cell);
+            validity::mark(&mut measured.cell, Reason::NotSteady);
         }
         self.elapsed = measured.ended;
         if measured.has_harmed_cluster() {
@@ -152,6 +152,9 @@ impl<'a> Results<'a> {
         }
         if let Some(search) = &measured.saturation {
             self.note_saturation(job, search);
+        }
+        if self.carried.window_bound.contains(&job.slot.point) {
+            validity::mark(&mut measured.cell, Reason::GeneratorBound);
         }
         if let Some(version) = &measured.version {
             self.writer.note_version(&measured.cell.system, version);
@@ -184,7 +187,11 @@ impl<'a> Results<'a> {
     /// Keeps the result of a search for the later rounds.
     pub(super) fn note_saturation(&mut self, Job { slot, point }: &Job, search: &Saturation) {
         self.carried.saturating.insert(slot.point, search.outstanding());
+        self.carried.window_bound.remove(&slot.point);
         if !search.has_levelled() {
+            if search.outstanding() >= point.outstanding_in_windows() {
+                self.carried.window_bound.insert(slot.point);
+            }
             self.remark(format!(
                 "{} {}: the throughput may still grow with more outstanding requests, but they fail, take too long, or are not allowed",
                 point.system, point.cell

@@ -20,6 +20,7 @@ mod headline;
 mod hosts;
 mod journal;
 mod laws;
+mod limits;
 mod locks;
 mod netns;
 mod page;

@@ -67,6 +67,7 @@ impl<T: Target> Shell<T> {
         let mut driver = Driver::of_groups(config, spec.load, tape, Groups::new(target.groups()));
         driver.audit(audit.clone(), spec.warmup + spec.measure + spec.cooldown);
         driver.delete(spec.mix);
+        driver.expect_slowdown(spec.slowdown);
         driver.track(spec.tracked_one_in);
         driver.expect_censorship(target.may_censor());
         driver.expect_bound_sessions(target.binds_sessions());

@@ -47,6 +47,8 @@ pub struct Spec {
     pub sessions: usize,
     /// Unanswered commands per session, separately for reads and writes.
     pub window: u64,
+    /// What planned faults add to the time of a write, without any queue.
+    pub slowdown: Duration,
     /// Most operations that the load puts into one request. With 1, an operation never waits for others.
     pub pack: u32,
     /// Whether every key is written once before the load.
@@ -115,6 +117,7 @@ impl Default for Spec {
             values: ValueSizes::fixed(256).expect("256 is a valid size"),
             sessions: 16,
             window: 1024,
+            slowdown: Duration::ZERO,
             pack: 1,
             preload: true,
             verify: true,

@@ -95,6 +95,14 @@ fn writes_with_contexts_wait_in_the_generator_beyond_what_the_round_trip_needs()
 }
 
 #[test]
+fn the_limit_of_writes_with_contexts_allows_for_a_fault_that_slows_them() {
+    let mut world = open_loop(true, 0);
+    world.driver.expect_slowdown(Duration::from_millis(5));
+    world.pass(80);
+    assert_eq!(world.sent().len(), 2024);
+}
+
+#[test]
 fn a_write_that_was_only_held_back_has_no_unknown_outcome() {
     let mut world = open_loop(true, 0);
     world.pass(80);

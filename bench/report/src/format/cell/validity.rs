@@ -31,7 +31,8 @@ impl Validity {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum Reason {
-    /// The load generator was the bottleneck: its thread used more than 90 % of a core, and in an open loop it also lagged.
+    /// The load generator was the bottleneck: its thread used more than 90 % of a core, and in an open loop it also lagged. Or it had
+    /// as many unanswered requests as it allows, while the system had no long queue. The throughput is a lower bound.
     GeneratorBound,
     /// Requests of an open loop were sent later than they were due: the p99 of the lag is above half of that of the response time.
     LateSend,

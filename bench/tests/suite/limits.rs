@@ -1,0 +1,86 @@
+//! The laboratory's own limits set no result, or the row says that they do.
+
+use serde_json::Value;
+
+use crate::list;
+use crate::predict::{FAST, predict};
+
+fn number(row: &Value, key: &str) -> f64 {
+    row[key].as_f64().unwrap()
+}
+
+fn is_generator_bound(row: &Value) -> bool {
+    list(&row["reasons"]).contains(&"GENERATOR_BOUND".into())
+}
+
+/// The row has completed this rate without a queue that lasts this long.
+fn assert_keeps_up(row: &Value, per_s: f64, p99_ms: f64) {
+    let (throughput, p99_ns) = (number(row, "throughput_per_s"), number(&row["response_ns"], "p99"));
+    assert!(
+        throughput > 0.9 * per_s && p99_ns < 1e6 * p99_ms && !is_generator_bound(row),
+        "{}: {throughput}/s, p99 {p99_ns} ns, {}",
+        row["system"],
+        row["reasons"]
+    );
+}
+
+#[test]
+fn near_replicas_with_slow_syncs_keep_up_while_their_disks_and_cores_have_room() {
+    let flags = "--system gossip,dynamo,epaxos --load open:40k --keys 10000 --value-bytes 16 --warmup 1500ms --measure 1s";
+    for row in predict(&FAST.replace("200us", "50ms"), flags) {
+        assert_keeps_up(&row, 40_000.0, 500.0);
+    }
+}
+
+#[test]
+fn a_replica_with_a_quick_disk_allows_for_the_slow_disks_of_its_quorum() {
+    let cluster = format!("{FAST}[[machine]]\n[[machine]]\ncount = 2\nsync = '50ms'\n");
+    let flags =
+        "--system abd --load open:30k --connections 3 --keys 10000 --value-bytes 16 --warmup 1s --measure 1s";
+    assert_keeps_up(&predict(&cluster, flags)[0], 30_000.0, 150.0);
+}
+
+#[test]
+fn a_fault_that_slows_writes_makes_no_queue() {
+    let flags = "--load open:40k --keys 10000 --value-bytes 16 --warmup 200ms --measure 2500ms";
+    for (system, fault) in [("dynamo", "slow-disk:0:50ms"), ("abd", "delay:20ms")] {
+        let rows = predict(FAST, &format!("--system {system} {flags} --faults {fault}@500ms/1500ms"));
+        assert_keeps_up(&rows[0], 40_000.0, 250.0);
+    }
+}
+
+#[test]
+fn the_window_of_a_distant_generator_holds_a_round_trip_of_large_values() {
+    let flags =
+        "--system unreplicated --load open:1000 --value-bytes 128KiB --sites virginia --client-site tokyo";
+    assert_keeps_up(&predict(FAST, &format!("{flags} --warmup 3s --measure 1s"))[0], 1000.0, 400.0);
+}
+
+#[test]
+fn a_full_window_counts_against_the_generator_unless_the_system_has_a_long_queue() {
+    let flags = "--system unreplicated --connections 1 --value-bytes 16 --warmup 1s --measure 500ms";
+    let far =
+        predict(FAST, &format!("{flags} --load open:60k --sites virginia --client-site tokyo")).remove(0);
+    assert!(number(&far, "throughput_per_s") < 50_000.0 && is_generator_bound(&far), "{}", far["reasons"]);
+    let narrow =
+        predict(&format!("{FAST}bandwidth = '4 Mbit/s'\n"), &format!("{flags} --load open:20k")).remove(0);
+    assert!(number(&narrow, "errors") > 0.0 && !is_generator_bound(&narrow), "{}", narrow["reasons"]);
+}
+
+#[test]
+fn saturation_that_ends_at_the_window_is_a_lower_bound_in_every_round() {
+    let flags =
+        "--system unreplicated --connections 1 --value-bytes 16 --load saturate --measure 400ms --rounds 2";
+    let rows = predict(&FAST.replace("200us", "50ms"), &format!("{flags} --warmup 200ms"));
+    assert_eq!(Vec::from_iter(rows.iter().map(is_generator_bound)), [true; 2]);
+}
+
+#[test]
+fn reads_of_many_siblings_wait_for_their_connection_and_lose_no_answer() {
+    let flags = "--system dynamo --load closed:2048 --key-distribution hotspot:0.0001:0.9 --value-bytes 1024 \
+                 --read-fraction 0.7 --connections 1 --warmup 0s --measure 200ms";
+    let ended = crate::predict::predict_in(crate::temp_dir().path(), FAST, flags);
+    let row = &crate::cells(&ended.json())[0].clone();
+    assert!(number(&row["freshness"], "values_per_read") > 64.0, "the answers exceed the queue");
+    assert_eq!([number(row, "retries"), number(row, "unknown")], [0.0; 2]);
+}

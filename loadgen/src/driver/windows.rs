@@ -1,0 +1,48 @@
+//! The generator's limits on unanswered commands, and the time in which they set the throughput.
+//!
+//! Each lane has the window of the configuration. An open loop also limits its unanswered writes with contexts, such as those of
+//! `dynamo`. Each connection has its share of the limit of its group, rounded up. The wait of such a write counts as service time, not as lag.
+//!
+//! A system that is overloaded or stalls fills any window, and a larger one would only lengthen its queue. So a full window counts
+//! against the generator only while the system has no long queue.
+
+use qlab_kernel::limits::SESSION_WINDOW;
+
+use super::{Driver, Load, nanoseconds};
+
+/// Writes with contexts that an open loop has on their way to near replicas.
+const CONTEXTS_MAX: u64 = 1024;
+/// One more for every so many nanoseconds of the round trip, so that the limit allows 200,000 writes per second.
+const CONTEXT_GAP_NS: u64 = 5000;
+/// A queue is long if a command has waited for so many round trips.
+const QUEUE_ROUND_TRIPS: u64 = 10;
+
+impl Driver {
+    /// Writes that a session may have sent. A write takes its context when it is sent. In a long queue the context grows stale, the
+    /// value becomes a sibling, and siblings slow the store until the queue never drains. So such writes wait here instead.
+    pub(super) fn write_window(&self) -> u64 {
+        let is_open_loop = matches!(self.load, Load::Open { .. });
+        let Some(round_trip_ns) =
+            self.slowed_round_trip_ns().filter(|_| self.config.contexts && is_open_loop)
+        else {
+            return SESSION_WINDOW;
+        };
+        let writes = CONTEXTS_MAX + round_trip_ns / CONTEXT_GAP_NS;
+        writes.div_ceil(self.clients() as u64).min(SESSION_WINDOW)
+    }
+
+    /// Records the time since the last wake-up, if a window has held a command back since then.
+    pub(super) fn note_full_window(&mut self, now_ns: u64) {
+        if std::mem::take(&mut self.is_window_full)
+            && let Some((round_trip_ns, since_ns)) = self.slowed_round_trip_ns().zip(self.awaited_since_ns())
+            && now_ns.saturating_sub(since_ns) < QUEUE_ROUND_TRIPS * round_trip_ns
+        {
+            self.results.recorder.held_back(self.woken_ns..now_ns);
+        }
+    }
+
+    /// The shortest write, plus what faults will add. A longer measured time could be a queue, which the window must not follow.
+    fn slowed_round_trip_ns(&self) -> Option<u64> {
+        Some(self.round_trip_ns? + nanoseconds(self.slowdown))
+    }
+}
