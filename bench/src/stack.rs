@@ -30,7 +30,7 @@ use std::time::Duration;
 
 use qlab_os::model::Digest;
 
-use self::capacity::Search;
+use self::capacity::{Capacity, Search};
 use self::conditions::Conditions;
 #[cfg(test)]
 pub(crate) use self::explanation::DETAIL_LINES_MAX;
@@ -59,6 +59,8 @@ pub(crate) struct Simulation {
     pub(crate) simulated: Duration,
     /// The names of the faults that struck.
     pub(crate) faults: Vec<String>,
+    /// The name of the experiment. Without a violation, `None` means that the seed has tested nothing: no fault took effect.
+    pub(crate) experiment: Option<&'static str>,
     /// The laws that applied to at least one run.
     pub(crate) checked: Vec<Law>,
     /// The first violation of each law.
@@ -102,14 +104,33 @@ fn simulate_under(conditions: &Conditions, dir: &Path, interrupt: &Interrupt) ->
             _ => return Ok(simulation),
         }
     }
-    if let Some(offer) = laws::offer(&search.basis()) {
-        simulation.run(&runner, &mut search, offer)?;
-    }
+    let capacity = search.basis().capacity;
+    let (conditions, offer) = first_that_fits(conditions, capacity)?;
+    let mut search = Search::ended(&conditions, capacity);
+    let run = simulation.run(&runner, &mut search, offer)?;
+    let is_tested =
+        run.offer.faults.is_overload_only() || run.outcome.is_ok_and(|load| !load.struck.is_empty());
+    simulation.experiment = is_tested.then(|| run.offer.name());
     simulation.capacity_per_s = Some(search.basis().capacity.per_s);
     Ok(simulation)
 }
 
+/// Draws experiments until one has a load at this capacity. One with faults always has.
+fn first_that_fits(conditions: &Conditions, capacity: Capacity) -> anyhow::Result<(Conditions, Offer)> {
+    let mut conditions = conditions.clone();
+    loop {
+        match laws::offer(&Basis { conditions: &conditions, capacity }) {
+            Some(offer) => return Ok((conditions, offer)),
+            None => conditions.draw_another_experiment()?,
+        }
+    }
+}
+
 impl Simulation {
+    pub(crate) fn is_skipped(&self) -> bool {
+        self.experiment.is_none() && self.violations.is_empty()
+    }
+
     /// Makes a run and checks it. Returns the run that was judged, which may have replaced it.
     fn run(&mut self, runner: &Runner<'_>, search: &mut Search<'_>, offer: Offer) -> anyhow::Result<Run> {
         let mut run = runner.run(offer)?;

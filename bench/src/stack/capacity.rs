@@ -37,6 +37,8 @@ pub(super) struct Capacity {
     /// The highest throughput, and the outstanding requests that gave it.
     pub(super) per_s: f64,
     pub(super) outstanding: u32,
+    /// That throughput before any control has corrected it.
+    pub(super) first_per_s: f64,
     /// The mean size of an answer in that loop.
     pub(super) answer_bytes: f64,
     /// The bytes in datagrams for an operation of the first loop, which shares few messages with others.
@@ -59,6 +61,10 @@ impl<'a> Search<'a> {
         Self { conditions, best: Capacity::default(), next: Some((outstanding, length)) }
     }
 
+    pub(super) const fn ended(conditions: &'a Conditions, best: Capacity) -> Self {
+        Self { conditions, best, next: None }
+    }
+
     pub(super) fn next_offer(&self) -> Option<Offer> {
         self.next.map(|(outstanding, length)| Offer::closed(outstanding, length))
     }
@@ -73,7 +79,13 @@ impl<'a> Search<'a> {
             self.best.unqueued_operations = load.end().census.answers;
         }
         if per_s > before_per_s {
-            self.best = Capacity { per_s, outstanding, answer_bytes: load.answer_bytes(), ..self.best };
+            self.best = Capacity {
+                per_s,
+                outstanding,
+                first_per_s: per_s,
+                answer_bytes: load.answer_bytes(),
+                ..self.best
+            };
         }
         let queue_max = (per_s * TIMEOUT_SHARE * load.client_timeout.as_secs_f64()) as u32;
         let deeper = (GROWTH_MAX * outstanding).min(queue_max).min(outstanding_max(self.conditions));

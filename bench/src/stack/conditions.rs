@@ -39,16 +39,30 @@ pub(super) struct Conditions {
     cell: String,
     pub(super) machine: Machine,
     pub(super) experiment: Experiment,
+    /// Draws further experiments.
+    chance: Pcg64,
 }
 
 impl Conditions {
     pub(super) fn draw(system: System, seed: u64) -> anyhow::Result<Self> {
-        let chance = &mut Pcg64::seed_from_u64(seed);
-        let cell = draw_cell(system, chance, &mut Pcg64::seed_from_u64(!seed));
-        let point = plan(seed, &cell, "", "load = 'closed:1'")?.points.remove(0);
-        let machine = Machine::draw(&point, stretch(&point), chance);
-        let experiment = Experiment::draw(&point, stretch(&point), chance).map_err(anyhow::Error::msg)?;
-        Ok(Self { seed, point, cell, machine, experiment })
+        let mut chance = Pcg64::seed_from_u64(seed);
+        let mut cell = draw_cell(system, &mut chance, &mut Pcg64::seed_from_u64(!seed));
+        let point_of = |cell: &str| anyhow::Ok(plan(seed, cell, "", "load = 'closed:1'")?.points.remove(0));
+        let point = point_of(&cell)?;
+        let machine = Machine::draw(&point, stretch(&point), &mut chance);
+        let experiment =
+            Experiment::draw(&point, stretch(&point), &mut chance).map_err(anyhow::Error::msg)?;
+        // NewReno cannot carry the full load after random loss. BBR can, so the rest of the stack gets that test too.
+        if matches!(&experiment, Experiment::Faults(faults) if faults.has_loss()) && chance.random() {
+            cell += "congestion = 'bbr'\n";
+        }
+        Ok(Self { seed, point: point_of(&cell)?, cell, machine, experiment, chance })
+    }
+
+    pub(super) fn draw_another_experiment(&mut self) -> anyhow::Result<()> {
+        let drawn = Experiment::draw(&self.point, stretch(&self.point), &mut self.chance);
+        self.experiment = drawn.map_err(anyhow::Error::msg)?;
+        Ok(())
     }
 
     /// The plan of one run. `load` has further lines of its cell.
@@ -88,10 +102,11 @@ impl Conditions {
         };
         vec![
             format!(
-                "cluster: replicas {}, groups {}, connections {}{}",
+                "cluster: replicas {}, groups {}, connections {} ({}){}",
                 point.replicas,
                 point.groups,
                 point.connections,
+                point.congestion.name(),
                 sites.unwrap_or_default()
             ),
             self.machine.line(),

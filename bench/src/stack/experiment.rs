@@ -64,6 +64,10 @@ impl Faults {
         self.faults.iter().map(|fault| Fault { start: first + fault.start, ..*fault }).collect()
     }
 
+    pub(super) fn has_loss(&self) -> bool {
+        self.faults.iter().any(|fault| matches!(fault.kind, Kind::Loss(_)))
+    }
+
     /// The time from the start of the first one until all are over.
     pub(super) fn span(&self) -> Duration {
         self.faults.iter().map(Fault::end).max().unwrap_or_default()

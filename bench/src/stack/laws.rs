@@ -10,6 +10,7 @@ mod no_collapse;
 mod quiet;
 mod recovery;
 mod responses;
+mod siblings;
 #[cfg(test)]
 mod tests;
 
@@ -156,7 +157,7 @@ pub(super) fn check(basis: &Basis<'_>, run: &Run) -> Vec<Check> {
     }
     add(Law::BoundedRetries, Stage::Load, bounded_retries::check_commands(conditions, offer, load));
     if let Some((before, after)) = run.record.idle_before.zip(run.record.idle_after) {
-        add(Law::QuietAfterwards, Stage::LastReads, quiet::check(conditions.point.replicas, &before, &after));
+        add(Law::QuietAfterwards, Stage::LastReads, quiet::check(&conditions.point, &before, &after));
     }
     add_verdict(&mut checks, load);
     checks

@@ -11,6 +11,7 @@ use crate::cluster::Cluster;
 use crate::common::clock::wait;
 use crate::common::interrupt::Interrupt;
 use crate::measure::probes::Probe;
+use crate::plan::Point;
 use crate::trial::Trial;
 
 /// An idle period. It has one of QUIC's keep-alives.
@@ -49,8 +50,8 @@ pub(super) struct Record {
     pub(super) idle_after: Option<Census>,
 }
 
-/// Whether so many replicas are as quiet in a second idle period as in a first one.
-pub(super) type IsQuiet = fn(u32, &Census, &Census) -> bool;
+/// Whether the replicas of a point are as quiet in a second idle period as in a first one.
+pub(super) type IsQuiet = fn(&Point, &Census, &Census) -> bool;
 
 /// How a run is observed.
 #[derive(Clone, Copy)]
@@ -147,7 +148,7 @@ impl Probe for Observer<'_> {
                 return Ok(());
             }
             let after = idle_period(cluster)?;
-            if is_quiet(trial.point.replicas, &before, &after) {
+            if is_quiet(trial.point, &before, &after) {
                 quiet_periods += 1;
             } else {
                 (quiet_periods, last_loud) = (0, Some(after));

@@ -112,6 +112,15 @@ impl Offer {
         }
     }
 
+    /// The experiment that it belongs to.
+    pub(super) fn name(&self) -> &'static str {
+        match self.arrivals {
+            Arrivals::Closed { .. } => "deep queue",
+            Arrivals::Open { .. } if self.faults.is_overload_only() => "overload",
+            Arrivals::Open { .. } => "faults",
+        }
+    }
+
     /// When the first fault begins; zero without any.
     pub(super) fn first_fault(&self) -> Duration {
         self.faults.faults().first().map_or(Duration::ZERO, |fault| fault.start)

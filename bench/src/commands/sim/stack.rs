@@ -23,6 +23,8 @@ use crate::stack::{self, Law, Simulation, Violation};
 
 /// Failing seeds that a campaign lists for each law.
 const SEEDS_LISTED_MAX: usize = 8;
+/// The mark of a seed without an experiment.
+const SKIPPED: &str = "skipped";
 
 /// What `--json` prints of a campaign.
 #[derive(Serialize)]
@@ -66,6 +68,7 @@ fn seed_as_json(system: System, simulation: &Simulation) -> String {
         "digest": hexadecimal(simulation.digest),
         "conditions": simulation.conditions,
         "capacity_per_s": simulation.capacity_per_s,
+        "experiment": simulation.experiment,
         "violation": simulation.violations.first().map(as_json),
         "violations": Vec::from_iter(simulation.violations.iter().map(as_json)),
         "story": story.unwrap_or_default(),
@@ -77,6 +80,7 @@ fn seed_as_text(system: System, simulation: &Simulation) -> String {
     let Simulation { seed, events, simulated, digest, .. } = simulation;
     let (mut lines, outcome) = match simulation.violations.first() {
         Some(first) => (explanation(system, simulation, first), "BROKEN"),
+        None if simulation.is_skipped() => (conditions(simulation), "skipped, because no fault took effect"),
         None => (conditions(simulation), "every law holds"),
     };
     lines.push(format!(
@@ -138,9 +142,7 @@ fn simulate_campaign(
         simulated_ms: milliseconds(simulations.iter().map(|it| it.simulated).sum::<Duration>()),
         elapsed_ms: milliseconds(watch.elapsed()),
         faults_effective: tally(simulations.iter().flat_map(|it| it.faults.clone())),
-        marks: tally(
-            simulations.iter().flat_map(|it| &it.checked).map(|law| format!("checked {}", law.name())),
-        ),
+        marks: tally(simulations.iter().flat_map(marks)),
         failures: simulations.iter().flat_map(failures).collect(),
         code,
         machine: machine::machine(Path::new(".")),
@@ -193,6 +195,19 @@ fn run_all(
     Ok(all)
 }
 
+/// A skipped seed counts for no law.
+fn marks(simulation: &Simulation) -> Vec<String> {
+    if simulation.is_skipped() {
+        return vec![SKIPPED.to_owned()];
+    }
+    let laws = simulation.checked.iter().map(|law| checked_mark(*law));
+    laws.chain(simulation.experiment.map(|name| format!("experiment: {name}"))).collect()
+}
+
+fn checked_mark(law: Law) -> String {
+    format!("checked {}", law.name())
+}
+
 fn failures(simulation: &Simulation) -> impl Iterator<Item = campaign::Failure> {
     simulation.violations.iter().map(|violation| campaign::Failure {
         seed: simulation.seed,
@@ -215,10 +230,12 @@ fn campaign_as_text(
     Printed { campaign, digest }: &Printed<'_>,
     simulations: &[Simulation],
 ) -> String {
+    let seeds_with = |mark: &str| campaign.marks.get(mark).copied().unwrap_or_default();
     let mut lines = vec![
         format!(
-            "{system}: {} seeds, {} operations checked, {} s simulated in {:.1} s, digest {digest}",
+            "{system}: {} seeds, {} skipped, {} operations checked, {} s simulated in {:.1} s, digest {digest}",
             campaign.worlds,
+            seeds_with(SKIPPED),
             numbers::count(campaign.operations as f64),
             campaign.simulated_ms / 1000,
             campaign.elapsed_ms as f64 / 1e3
@@ -227,7 +244,7 @@ fn campaign_as_text(
     ];
     let mut first = None;
     for law in Law::ALL {
-        let checked = simulations.iter().filter(|it| it.checked.contains(&law)).count();
+        let checked = seeds_with(&checked_mark(law));
         let failing = Vec::from_iter(simulations.iter().filter_map(|simulation| {
             Some((simulation, simulation.violations.iter().find(|violation| violation.law == law)?))
         }));
@@ -250,6 +267,15 @@ fn hexadecimal(digest: Digest) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_seed_without_an_experiment_is_skipped_and_counts_for_no_law() {
+        let skipped = Simulation { checked: vec![Law::Verdict], ..Simulation::default() };
+        assert_eq!(marks(&skipped), [SKIPPED]);
+        assert!(seed_as_text(System::DEFAULT, &skipped).contains("seed 0: skipped"));
+        let tested = Simulation { experiment: Some("faults"), ..skipped };
+        assert_eq!(marks(&tested), ["checked verdict", "experiment: faults"]);
+    }
 
     #[test]
     fn a_seed_that_breaks_every_law_is_explained_in_under_30_lines() {

@@ -2,7 +2,8 @@
 //! there are almost none.
 //!
 //! QUIC loses nothing while a connection lives. So a command needs another copy only after a connection or a
-//! leader was replaced. Three copies for each replica allow for two such changes, and for one timeout.
+//! leader was replaced. Three copies allow for two such changes, and for one timeout. A client that looks for a
+//! replica sends each one only a probe.
 
 use std::time::Duration;
 
@@ -12,11 +13,12 @@ use qlab_report::numbers::count;
 use super::Broken;
 use super::responses::Responses;
 use crate::stack::conditions::Conditions;
-use crate::stack::experiment::Experiment;
 use crate::stack::observer::{Record, Stage};
 use crate::stack::runs::{Load, Offer};
 
 const COPIES_MAX: u64 = 3;
+/// Reads and writes have their own probes.
+const LANES: u64 = 2;
 /// Without faults, one command in so many may be sent again, as it is when a new session finds its leader.
 const CALM_ONE_IN: u64 = 100;
 
@@ -24,7 +26,7 @@ const CALM_ONE_IN: u64 = 100;
 pub(super) fn check_openings(conditions: &Conditions, record: &Record) -> Result<(), Broken> {
     let census = record.period(Stage::Opening).map(Period::sum).unwrap_or_default();
     let sessions = conditions.sessions();
-    let allowed = sessions * (1 + retries_max(conditions, false));
+    let allowed = sessions * (1 + probes_max(conditions));
     if census.openings <= allowed {
         return Ok(());
     }
@@ -49,9 +51,8 @@ pub(super) fn check_commands(conditions: &Conditions, offer: &Offer, load: &Load
         let delayed = all.slower_than(usual);
         // A fault also strikes the operations that are under way, and these may still complete in time.
         let under_way = (end.census.commands as f64 * usual.div_duration_f64(offer.length)) as u64;
-        let struck = offer.faults.faults().len() as u64 * (under_way + conditions.sessions());
-        let is_minority = matches!(&conditions.experiment, Experiment::Faults(it) if it.is_minority);
-        allowed += retries_max(conditions, is_minority) * (delayed + struck);
+        let of_fault = COPIES_MAX * under_way + conditions.sessions() * LANES * probes_max(conditions);
+        allowed += COPIES_MAX * delayed + offer.faults.faults().len() as u64 * of_fault;
         format!("{} delayed operations", count(delayed as f64))
     };
     if retries <= allowed {
@@ -64,16 +65,8 @@ pub(super) fn check_commands(conditions: &Conditions, offer: &Offer, load: &Load
     )))
 }
 
-/// A client that counts votes addresses all replicas with each retry. Any other client addresses one at a
-/// time. It has no reason to try more than two while a single follower is faulty.
-fn retries_max(conditions: &Conditions, is_minority: bool) -> u64 {
-    let point = &conditions.point;
-    let addressed = if point.system.about().tolerates_byzantine {
-        1
-    } else if is_minority {
-        2
-    } else {
-        point.replicas.into()
-    };
-    COPIES_MAX * addressed
+/// The probes with which a session finds a replica that serves. A client that counts votes addresses all replicas with each probe.
+/// Any other client tries one at a time.
+fn probes_max(Conditions { point, .. }: &Conditions) -> u64 {
+    COPIES_MAX * if point.system.about().tolerates_byzantine { 1 } else { point.replicas.into() }
 }

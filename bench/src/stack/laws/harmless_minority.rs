@@ -3,8 +3,8 @@
 //!
 //! The p99 stays within three times that before the fault, plus two times that no protocol can avoid:
 //!
-//! - A sender that is paced by acknowledgements has at most one window of QUIC ahead of other traffic, on its
-//!   link and on its core.
+//! - The leader sends the follower what it has missed. A sender that is paced by acknowledgements has at most one window of QUIC
+//!   ahead of other traffic, on its link and on its core.
 //! - The next nearest quorum may be farther away, by up to the longest round trip in each of two phases.
 
 use std::time::Duration;
@@ -13,8 +13,9 @@ use qlab_os::model::Work;
 use qlab_transport::STREAM_WINDOW_BYTES;
 
 use super::Broken;
-use super::recovery::election;
+use super::recovery::{OPERATION_BYTES, election};
 use super::responses::Responses;
+use crate::plan::Point;
 use crate::stack::conditions::Conditions;
 use crate::stack::numbers::seconds;
 use crate::stack::runs::{Load, Offer};
@@ -31,8 +32,9 @@ pub(super) fn check(conditions: &Conditions, offer: &Offer, load: &Load) -> Resu
         return Err(Broken(format!("the fault of one follower caused elections: {elections}")));
     }
     let before = Responses::before(load, fault.start).quantile(0.99);
-    let allowed =
-        LATENCY_FACTOR_MAX * before + window_time(conditions) + PHASES_MAX * conditions.round_trip();
+    let allowed = LATENCY_FACTOR_MAX * before
+        + catch_up_time(conditions, offer, load)
+        + PHASES_MAX * conditions.round_trip();
     let check = |when: &str, (from, to), quantile: f64, allowed: Duration| {
         let latency = Responses::of(load.slices_between(from, to)).quantile(quantile);
         if latency <= allowed {
@@ -49,24 +51,25 @@ pub(super) fn check(conditions: &Conditions, offer: &Offer, load: &Load) -> Resu
     // Without a leader, the victim serves its share of the clients, who have no healthy quorum. Operations
     // that conflict with theirs wait until those are recovered (Moraru et al., SOSP 2013, §4.7). Such a low
     // quantile would hide a stall in a long time, so the fault and the return are judged apart.
-    let quantile = 0.99 - 1.0 / f64::from(point.replicas);
-    check(
-        "while one replica was faulty",
-        (fault.start, fault.end()),
-        quantile,
-        allowed + election(conditions),
-    )?;
-    check(
-        "when one replica returned",
-        (fault.end(), fault.end() + 2 * election(conditions)),
-        quantile,
-        allowed,
-    )
+    let (quantile, election) = (0.99 - 1.0 / f64::from(point.replicas), election(conditions));
+    let noticed = fault.start + load.client_timeout + election;
+    check("while one replica was faulty", (fault.start, fault.end()), quantile, allowed + election)?;
+    // By then, the clients of a silent victim have left it. A slow disk still answers them, and a move could lose the outcomes of writes.
+    let slowdown = Point { faults: offer.faults.clone(), ..point.clone() }.slowdown();
+    check("after the failover from one faulty replica", (noticed, fault.end()), 0.99, allowed + slowdown)?;
+    check("when one replica returned", (fault.end(), fault.end() + 2 * election), quantile, allowed)
 }
 
-/// The time that a window takes on the link, or to be encrypted and copied, whichever is longer.
-fn window_time(Conditions { machine, .. }: &Conditions) -> Duration {
-    let on_link = Duration::from_secs_f64(f64::from(STREAM_WINDOW_BYTES) / machine.link_bytes_per_s());
-    let work = Duration::from_nanos(BYTE_PASSES * Work::Bytes(STREAM_WINDOW_BYTES as usize).time_ns());
+/// The time that the missed bytes take on the link, or to be encrypted and copied, whichever is longer.
+fn catch_up_time(conditions: &Conditions, offer: &Offer, load: &Load) -> Duration {
+    let (Conditions { point, machine, .. }, fault) = (conditions, offer.faults.faults()[0]);
+    let missed = load
+        .slices_between(fault.start, fault.end() + election(conditions))
+        .iter()
+        .map(|slice| slice.offered);
+    let missed_bytes = missed.sum::<u64>() as f64 * (f64::from(point.values.mean()) + OPERATION_BYTES);
+    let bytes = missed_bytes.min(STREAM_WINDOW_BYTES.into());
+    let on_link = Duration::from_secs_f64(bytes / machine.link_bytes_per_s());
+    let work = Duration::from_nanos(BYTE_PASSES * Work::Bytes(bytes as usize).time_ns());
     on_link.max(work.div_f64(machine.speed))
 }

@@ -10,13 +10,10 @@
 
 use std::time::Duration;
 
-use qlab_host::process::CLIENT_QUEUE_BYTES;
 use qlab_loadgen::keys::KeyDistribution;
-use qlab_quorum::dynamo::SIBLINGS_BYTES_MAX;
 use qlab_report::numbers::{bytes, count};
-use qlab_system::Keys;
 
-use super::{Basis, Broken, quiet};
+use super::{Basis, Broken, quiet, siblings};
 use crate::plan::{Fault, Kind, OVERLOAD, Point};
 use crate::stack::capacity::{Capacity, outstanding_max, throughput_per_s};
 use crate::stack::conditions::Conditions;
@@ -58,7 +55,7 @@ pub(super) fn deep_queue(basis: &Basis<'_>, depth: f64) -> Option<Offer> {
     let queue_max = capacity.per_s * QUEUE_TIME_MAX.as_secs_f64();
     let mut most = f64::from(outstanding_max(conditions)).min(queue_max);
     // Siblings may lower the throughput, which lengthens the wait.
-    while most * growth(basis, most as u32) > queue_max || !answers_fit(&conditions.point, most as u32) {
+    while most * siblings::byte_growth(&conditions.point, capacity.outstanding, most as u32) > queue_max {
         most *= 0.9;
     }
     if most < least {
@@ -81,9 +78,9 @@ pub(super) fn overload(basis: &Basis<'_>) -> Option<Offer> {
         is_quiet: Some(quiet::holds),
     };
     let waiting = outstanding(basis, &offer);
-    let added_operations = f64::from(waiting - capacity.outstanding) * (growth(basis, waiting) - 1.0);
-    if added_operations > capacity.per_s * QUEUE_TIME_MAX.as_secs_f64()
-        || !answers_fit(&conditions.point, waiting)
+    let growth = siblings::byte_growth(&conditions.point, capacity.outstanding, waiting);
+    if f64::from(waiting - capacity.outstanding) * (growth - 1.0)
+        > capacity.per_s * QUEUE_TIME_MAX.as_secs_f64()
     {
         deep_queue(basis, 1.0)
     } else {
@@ -113,10 +110,17 @@ pub(super) fn check_throughput(basis: &Basis<'_>, offer: &Offer, load: &Load) ->
     if load.end().census.answers == 0 {
         return Err(Broken(format!("{} completed no operation", offer.load())));
     }
+    // The first loop of a search has no capacity yet.
+    if capacity.outstanding == 0 {
+        return Ok(());
+    }
     let per_s = throughput_per_s(basis.conditions, load, offer.first_fault());
     let cause = if offer.faults.is_empty() { offer.load() } else { "the overload".to_owned() };
-    let work = growth(basis, outstanding(basis, offer)) * found_values(basis, load);
-    let share_min = THROUGHPUT_SHARE_MIN * balance(basis.conditions, offer) / work;
+    let work = sibling_growth(basis, offer, load) * found_values(basis, load);
+    // The allowances for a control and for this run must not multiply.
+    let per_s_min =
+        (THROUGHPUT_SHARE_MIN * capacity.per_s).max(control_share_min(basis) * capacity.first_per_s);
+    let share_min = per_s_min / capacity.per_s * balance(basis.conditions, offer) / work;
     if per_s >= share_min * capacity.per_s {
         return Ok(());
     }
@@ -131,11 +135,8 @@ pub(super) fn check_throughput(basis: &Basis<'_>, offer: &Offer, load: &Load) ->
 }
 
 /// The control of a capacity has given this throughput.
-pub(super) fn check_control(Basis { conditions, capacity }: &Basis<'_>, per_s: f64) -> Result<(), Broken> {
-    let point = &conditions.point;
-    let defers_work = point.eventual().is_some() || reads_new_keys(point);
-    let share_min = if defers_work { DEFERRING_CONTROL_SHARE_MIN } else { CONTROL_SHARE_MIN };
-    let share_min = share_min / siblings(point, capacity.outstanding);
+pub(super) fn check_control(basis: &Basis<'_>, per_s: f64) -> Result<(), Broken> {
+    let (capacity, share_min) = (basis.capacity, control_share_min(basis));
     if per_s >= share_min * capacity.per_s {
         return Ok(());
     }
@@ -146,6 +147,14 @@ pub(super) fn check_control(Basis { conditions, capacity }: &Basis<'_>, per_s: f
         count(per_s),
         percent(share_min)
     )))
+}
+
+/// A new cluster has no siblings yet.
+fn control_share_min(Basis { conditions, capacity }: &Basis<'_>) -> f64 {
+    let point = &conditions.point;
+    let defers_work = point.eventual().is_some() || reads_new_keys(point);
+    let share_min = if defers_work { DEFERRING_CONTROL_SHARE_MIN } else { CONTROL_SHARE_MIN };
+    share_min / siblings::work_growth(point, 1, capacity.outstanding)
 }
 
 /// An operation needs no more bytes than it takes in a short queue. Nor does it need more than a copy of its
@@ -162,7 +171,7 @@ pub(super) fn check_bytes(basis: &Basis<'_>, offer: &Offer, load: &Load) -> Resu
         // In that short run, reads of new keys may have found nothing. Later ones must return a value.
         unqueued = unqueued.max(point.mix.read_fraction() * f64::from(point.values.mean()));
     }
-    let needed = by_formula.min(unqueued) * siblings(point, outstanding(basis, offer));
+    let needed = by_formula.min(unqueued) * siblings::count(point, outstanding(basis, offer));
     // An eventually consistent store still spreads the first write of each key when the load begins.
     let spreading = if point.eventual().is_some() && point.preloads() { f64::from(point.keys) } else { 0.0 };
     let (answers, sent) = (load.end().census.answers.max(1) as f64, load.end().census.datagram_bytes as f64);
@@ -199,9 +208,11 @@ fn balance(conditions: &Conditions, offer: &Offer) -> f64 {
     f64::from(*connections) / f64::from(connections.div_ceil(*replicas) * replicas.min(connections))
 }
 
-/// How many times the work of an operation may grow, from the capacity's loop to a deeper one.
-fn growth(Basis { conditions, capacity }: &Basis<'_>, outstanding: u32) -> f64 {
-    (siblings(&conditions.point, outstanding) / siblings(&conditions.point, capacity.outstanding)).max(1.0)
+/// How many times siblings may raise the cost of an operation, from the capacity's loop to this run. On a full link, only bytes count.
+fn sibling_growth(basis: &Basis<'_>, offer: &Offer, load: &Load) -> f64 {
+    let growth = if load.link_use < FULL_LINK { siblings::work_growth } else { siblings::byte_growth };
+    let (point, from, to) = (&basis.conditions.point, basis.capacity.outstanding, outstanding(basis, offer));
+    growth(point, from, to) * siblings::refusal_growth(point, from, to)
 }
 
 /// How many times the bytes of an operation have grown because more reads of new keys found a value, if a link
@@ -217,38 +228,4 @@ fn found_values(Basis { conditions, capacity }: &Basis<'_>, load: &Load) -> f64 
 
 fn reads_new_keys(point: &Point) -> bool {
     point.key_distribution == KeyDistribution::Fresh && point.mix.read_fraction() > 0.0
-}
-
-/// Whether the queue of a connection holds the answers to its reads. A plan ensures that for single values, but
-/// cannot know the siblings.
-fn answers_fit(point: &Point, outstanding: u32) -> bool {
-    let reads = f64::from(outstanding.div_ceil(point.connections)) * point.mix.read_fraction();
-    let siblings = siblings(point, outstanding);
-    let answer_bytes = (siblings * f64::from(point.values.mean())).min(SIBLINGS_BYTES_MAX as f64);
-    siblings <= 1.0 || reads * answer_bytes <= CLIENT_QUEUE_BYTES as f64
-}
-
-/// The values that an operation meets at its key. The one exception to the law: a store with siblings must
-/// keep and return all concurrent writes (DeCandia et al., SOSP 2007, §4.4), so its work grows with them.
-pub(super) fn siblings(point: &Point, outstanding: u32) -> f64 {
-    if point.system.about().keys != Keys::Siblings {
-        return 1.0;
-    }
-    let other_writes = f64::from(outstanding.saturating_sub(1)) * (1.0 - point.mix.read_fraction());
-    1.0 + other_writes * same_key_probability(point.key_distribution, point.keys)
-}
-
-/// The probability that two writes have the same key, for the distributions that seeds draw.
-pub(super) fn same_key_probability(distribution: KeyDistribution, keys: u32) -> f64 {
-    match distribution {
-        KeyDistribution::Fresh => 0.0,
-        KeyDistribution::Zipf { skew } => {
-            let sum = |power: f64| (1..=keys).map(|rank| f64::from(rank).powf(-power)).sum::<f64>();
-            sum(2.0 * skew) / sum(skew).powi(2)
-        }
-        KeyDistribution::Hotspot { operations, .. } => {
-            operations.powi(2) + (1.0 - operations).powi(2) / f64::from(keys - 1)
-        }
-        KeyDistribution::Uniform | KeyDistribution::Latest { .. } => 1.0 / f64::from(keys),
-    }
 }

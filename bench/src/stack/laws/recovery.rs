@@ -19,15 +19,16 @@ use qlab_os::model::Work;
 use qlab_quorum::dynamo::SIBLINGS_BYTES_MAX;
 use qlab_report::numbers::count;
 use qlab_system::Keys;
+use qlab_transport::internal::Congestion;
 
-use super::no_collapse::{same_key_probability, siblings};
 use super::responses::Responses;
+use super::siblings::{self, same_key_probability};
 use super::{Basis, Broken, quiet};
 use crate::measure::load::FAULT_SLICE;
-use crate::plan::{Kind, Point, ROUND_TRIP_MIN};
+use crate::plan::{Point, ROUND_TRIP_MIN};
 use crate::stack::conditions::Conditions;
 use crate::stack::experiment::Faults;
-use crate::stack::machine::{LARGE_BYTES, SEND};
+use crate::stack::machine::SEND;
 use crate::stack::numbers::{percent, seconds};
 use crate::stack::runs::{Arrivals, Load, Offer};
 
@@ -59,7 +60,7 @@ const DATAGRAM_BYTES: f64 = 1200.0;
 /// The time to which a busy replica limits a turn of its loop.
 const TURN: Duration = Duration::from_millis(50);
 /// The bytes of an operation in a connection besides its value.
-const OPERATION_BYTES: f64 = 100.0;
+pub(super) const OPERATION_BYTES: f64 = 100.0;
 
 /// The rate of a load with faults, and its times from its start.
 pub(super) struct Timetable {
@@ -88,10 +89,18 @@ impl Timetable {
         let per_s_max = RATE_PER_S_MAX.min(BYTES_PER_S_MAX / capacity.unqueued_bytes);
         let assured_per_s = assured_per_s(conditions, capacity.per_s);
         let mut per_s = (faults.load_share * assured_per_s).min(per_s_max);
-        if faults.faults.iter().any(|fault| matches!(fault.kind, Kind::Loss(_))) {
+        if faults.has_loss() && conditions.point.congestion == Congestion::NewReno {
             per_s = per_s.min(rate_after_loss_per_s(conditions, outage));
         }
-        while per_s * sibling_cost(basis, per_s * outage.as_secs_f64()) > LOAD_SHARE_MAX * assured_per_s {
+        // The writes of a backlog are concurrent. If their siblings leave no spare capacity, the backlog keeps itself up.
+        let sibling_cost = |per_s: f64| {
+            siblings::work_growth(
+                &conditions.point,
+                capacity.outstanding,
+                (per_s * outage.as_secs_f64()) as u32,
+            )
+        };
+        while per_s * sibling_cost(per_s) > LOAD_SHARE_MAX * assured_per_s {
             per_s *= 0.9;
         }
         let per_s = per_s.max(RATE_PER_S_MIN);
@@ -114,10 +123,7 @@ impl Timetable {
             deadline,
             end: deadline + calm,
             filling_writes: filling_writes(&conditions.point),
-            same_key_probability: same_key_probability(
-                conditions.point.key_distribution,
-                conditions.point.keys,
-            ),
+            same_key_probability: same_key_probability(&conditions.point),
         }
     }
 
@@ -190,30 +196,17 @@ pub(super) fn election(conditions: &Conditions) -> Duration {
 }
 
 /// The capacity that a backlog can count on. Groups that share a core get equal parts of it from the kernel,
-/// and a group without a backlog still uses its part, for smaller batches. Even with a core for each group, the
-/// kernel may put a replica beside the journal of another. Without a leader, the connections of a faulty replica
+/// and a group without a backlog still uses its part, for smaller batches.
+/// Without a leader, the connections of a faulty replica
 /// move to the others, and the one that then has the most limits the load.
 fn assured_per_s(conditions: &Conditions, capacity_per_s: f64) -> f64 {
-    let Point { system, connections, replicas, groups, placement, .. } = &conditions.point;
-    let parts = if *groups > 1 { sharing(conditions).max(2) } else { 1 };
-    let per_s = capacity_per_s / f64::from(parts);
+    let Point { system, connections, replicas, placement, .. } = &conditions.point;
+    let per_s = capacity_per_s / f64::from(sharing(conditions));
     if system.has_leader() || placement.is_some() || *replicas == 1 {
         return per_s;
     }
     per_s * f64::from(*connections)
         / f64::from(connections.div_ceil(replicas - 1) * replicas.min(connections))
-}
-
-/// How many times an operation costs what it did in the capacity's loop, behind such a backlog. The writes of
-/// a backlog are concurrent, so a store with siblings must return them all. If that leaves no spare capacity,
-/// the backlog keeps itself up. Apart from its values, an operation costs about as much as a large one.
-fn sibling_cost(Basis { conditions, capacity }: &Basis<'_>, backlog: f64) -> f64 {
-    let value_bytes = f64::from(conditions.point.values.mean());
-    let bytes_max = (SIBLINGS_MAX as f64 * value_bytes).min(SIBLINGS_BYTES_MAX as f64);
-    let cost = |outstanding| {
-        f64::from(LARGE_BYTES) + bytes_max.min(value_bytes * siblings(&conditions.point, outstanding))
-    };
-    (cost(backlog as u32) / cost(capacity.outstanding)).max(1.0)
 }
 
 /// A client learns of a write whose answer was lost only from a read. Without reads, a store with siblings keeps

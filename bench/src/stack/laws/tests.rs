@@ -18,6 +18,7 @@ use crate::stack::runs::Arrivals;
 const CAPACITY: Capacity = Capacity {
     per_s: 1000.0,
     outstanding: 64,
+    first_per_s: 1000.0,
     answer_bytes: 100.0,
     unqueued_bytes: 1000.0,
     unqueued_operations: 100,
@@ -182,6 +183,29 @@ fn a_control_corrects_the_capacity_only_after_a_miss_and_only_so_far() {
 }
 
 #[test]
+fn the_allowances_for_a_control_and_for_a_deep_queue_do_not_multiply() {
+    for (cell, control_per_s, [kept, decayed]) in
+        [("", 510.0, [505.0, 420.0]), ("system = 'gossip'", 340.0, [338.0, 280.0])]
+    {
+        let conditions = &deep_queue(cell);
+        let corrected = &Basis { conditions, capacity: Capacity { per_s: control_per_s, ..CAPACITY } };
+        let holds = |per_s| {
+            check(corrected, &closed_loop(conditions, per_s, 1.5, 1.5)).iter().all(|it| it.outcome.is_ok())
+        };
+        assert_eq!([holds(kept), holds(decayed)], [true, false], "{cell}");
+    }
+}
+
+#[test]
+fn a_seed_whose_queue_cannot_be_deeper_draws_another_experiment() {
+    let deep = &deep_queue("");
+    let capacity = Capacity { outstanding: 40_000, ..CAPACITY };
+    assert!(offer(&Basis { conditions: deep, capacity }).is_none());
+    let (_, offer) = crate::stack::first_that_fits(deep, capacity).unwrap();
+    assert_ne!(offer.name(), "deep queue");
+}
+
+#[test]
 fn a_run_with_faults_is_replaced_only_if_its_load_was_too_high_and_its_cluster_works() {
     let cut = &with_fault("", "partition");
     let with = |per_s| Basis { conditions: cut, capacity: Capacity { per_s, ..CAPACITY } };
@@ -193,15 +217,38 @@ fn a_run_with_faults_is_replaced_only_if_its_load_was_too_high_and_its_cluster_w
 }
 
 #[test]
-fn only_siblings_of_one_key_may_lower_the_throughput() {
-    for (cell, expected) in [
-        ("system = 'dynamo'\nkeys = 16", &[][..]),
-        ("system = 'dynamo'\nkey_distribution = 'fresh'", &[Law::NoCollapse]),
-        ("system = 'abd'\nkeys = 16", &[Law::NoCollapse]),
+fn only_the_bytes_of_siblings_and_the_refusals_of_full_keys_may_lower_the_throughput() {
+    let hot = "system = 'dynamo'\nkeys = 16\nkey_distribution = 'hotspot:0.001:0.9'";
+    for (cell, outstanding, per_s, expected) in [
+        (&format!("{hot}\nvalue_bytes = 1024")[..], 256, 300.0, &[][..]),
+        (&format!("{hot}\nvalue_bytes = 16"), 256, 300.0, &[Law::NoCollapse]),
+        (&format!("{hot}\nvalue_bytes = 16"), 1024, 300.0, &[]),
+        (&format!("{hot}\nvalue_bytes = 16"), 1024, 100.0, &[Law::NoCollapse]),
+        ("system = 'dynamo'\nkey_distribution = 'fresh'", 1024, 300.0, &[Law::NoCollapse]),
+        ("system = 'abd'\nkeys = 16", 1024, 300.0, &[Law::NoCollapse]),
     ] {
         let deep = &deep_queue(cell);
-        assert_eq!(broken(deep, &closed_loop(deep, 300.0, 1.5, 1.5)), expected, "{cell}");
+        let mut run = closed_loop(deep, per_s, 1.5, 1.5);
+        run.offer.arrivals = Arrivals::Closed { outstanding };
+        assert_eq!(broken(deep, &run), expected, "{cell}, closed:{outstanding}");
     }
+}
+
+#[test]
+fn only_shared_cores_and_new_reno_lower_the_load_under_faults() {
+    let load = |cell: &str, kind, cores| {
+        let mut conditions = with_fault(cell, kind);
+        conditions.machine.cores = cores;
+        offer(&Basis { conditions: &conditions, capacity: CAPACITY }).unwrap().load()
+    };
+    let full = "open:400.0/constant";
+    assert_eq!(
+        [load("groups = 2", "partition", 2), load("groups = 2", "partition", 1)],
+        [full, "open:200.0/constant"]
+    );
+    let far = "sites = 'virginia+ireland+california'\nvalue_bytes = 4096\nkeys = 10";
+    assert_ne!(load(far, "loss", 1), full);
+    assert_eq!(load(&format!("{far}\ncongestion = 'bbr'"), "loss", 1), full);
 }
 
 #[test]
@@ -248,14 +295,19 @@ fn an_eventual_store_may_wait_for_its_anti_entropy_only_after_a_kill() {
 }
 
 #[test]
-fn retries_are_bounded_by_the_delayed_operations_and_the_addressed_replicas() {
+fn retries_are_bounded_by_the_delayed_operations_and_a_probe_for_each_replica() {
     // About 1,350 operations are delayed.
     let retrying = |cell, retries| {
         let cut = &with_fault(cell, "partition");
         broken(cut, &with_sums(open_loop(cut, stalling(0.8, 2.8, 1000.0)), |census| census.retries = retries))
     };
-    assert_eq!([retrying("", 11_000), retrying("system = 'pbft'", 3500)], [[]; 2]);
-    assert_eq!([retrying("", 14_000), retrying("system = 'pbft'", 5000)], [[Law::BoundedRetries]; 2]);
+    for cell in ["", "replicas = 9", "system = 'pbft'"] {
+        assert_eq!(
+            [retrying(cell, 3500), retrying(cell, 5500)],
+            [vec![], vec![Law::BoundedRetries]],
+            "{cell}"
+        );
+    }
     let deep = &deep_queue("");
     let calm =
         |retries| broken(deep, &with_sums(closed_loop(deep, 1000.0, 1.5, 1.5), |it| it.retries = retries));
@@ -279,8 +331,10 @@ fn sessions_must_open_with_few_attempts() {
 }
 
 #[test]
-fn a_returning_follower_may_cost_one_window_and_no_election() {
-    let away = &with_fault("", "kill-follower");
+fn a_returning_follower_may_cost_what_it_has_missed_up_to_one_window_and_no_election() {
+    let small = &with_fault("value_bytes = 16", "kill-follower");
+    assert_eq!(broken(small, &open_loop(small, stalling(2.8, 3.1, 1000.0))), [Law::HarmlessMinority]);
+    let away = &with_fault("value_bytes = 8192", "kill-follower");
     assert_eq!(broken(away, &open_loop(away, stalling(2.8, 3.1, 1000.0))), []);
     assert_eq!(broken(away, &open_loop(away, stalling(2.8, 3.4, 1000.0))), [Law::HarmlessMinority]);
     let elects = with_sums(open_loop(away, |due| Some(due + USUAL_S)), |census| census.elections = 1);
@@ -288,25 +342,40 @@ fn a_returning_follower_may_cost_one_window_and_no_election() {
 }
 
 #[test]
-fn without_a_leader_only_the_clients_of_the_victim_may_wait() {
+fn without_a_leader_only_the_clients_of_the_victim_may_wait_and_only_until_they_leave_it() {
     let away = &with_fault("system = 'abd'", "pause-follower");
     // Two replicas must be able to take the load of three.
     let is_of_victim = |due: f64| due >= 0.8 && ((400.0 * 2.0 / 3.0 * due) as u32).is_multiple_of(4);
-    let own_clients = |due: f64| Some(USUAL_S + if is_of_victim(due) { due.max(2.8) } else { due });
-    assert_eq!(broken(away, &open_loop(away, own_clients)), []);
+    let leaving_at =
+        |at_s: f64| move |due: f64| Some(USUAL_S + if is_of_victim(due) { due.max(at_s) } else { due });
+    assert_eq!(broken(away, &open_loop(away, leaving_at(1.2))), []);
+    assert_eq!(broken(away, &open_loop(away, leaving_at(2.8))), [Law::HarmlessMinority]);
     assert!(broken(away, &open_loop(away, stalling(0.8, 2.8, 10_000.0))).contains(&Law::HarmlessMinority));
     assert_eq!(broken(away, &open_loop(away, stalling(2.8, 3.8, 10_000.0))), [Law::HarmlessMinority]);
 }
 
 #[test]
-fn an_idle_cluster_may_have_twice_its_earlier_activity_and_no_queue() {
-    let before = Census { datagram_bytes: 10_000, wake_ups: 100, ..Census::default() };
-    let is_quiet = |after| quiet::holds(3, &before, &after);
-    assert!(is_quiet(Census { datagram_bytes: 25_000, wake_ups: 200, ..before }));
-    assert!(!is_quiet(Census { datagram_bytes: 26_000, ..before }));
+fn an_idle_cluster_has_its_earlier_timers_and_messages_and_no_queue() {
+    let [raft, epaxos] = ["", "system = 'epaxos'"].map(|cell| deep_queue(cell).point);
+    let before =
+        Census { datagram_bytes: 10_000, wake_ups: 100, messages: 100, timeouts: 50, ..Census::default() };
+    let is_quiet = |after| quiet::holds(&raft, &before, &after);
+    assert!(is_quiet(Census {
+        datagram_bytes: 20_000,
+        wake_ups: 200,
+        messages: 122,
+        timeouts: 58,
+        ..before
+    }));
+    assert!(!is_quiet(Census { timeouts: 59, ..before }), "a leaked timer");
+    assert!(!is_quiet(Census { messages: 123, ..before }));
+    let with_vectors = Census { datagram_bytes: 25_000, ..before };
+    assert!(!is_quiet(with_vectors) && quiet::holds(&epaxos, &before, &with_vectors));
     assert!(!is_quiet(Census { wake_ups: 201, ..before }));
+    assert!(!is_quiet(Census { wake_ups: 401, sends: 1000, ..before }), "sends that acknowledge nothing");
     let in_step = Census { sends: 300, ..before };
-    let [apart, busy] = [600, 601].map(|wake_ups| quiet::holds(3, &in_step, &Census { wake_ups, ..in_step }));
+    let [apart, busy] =
+        [600, 601].map(|wake_ups| quiet::holds(&raft, &in_step, &Census { wake_ups, ..in_step }));
     assert!(apart && !busy);
     assert!(!is_quiet(Census { reported_backlog: 1, ..before }));
 }
