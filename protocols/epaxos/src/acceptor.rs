@@ -44,6 +44,10 @@ impl EPaxos {
             return self.send(from, Step::Rejected { id, ballot: promised });
         }
         self.promise(id, ballot, effects);
+        let instance = self.instances.entry(id);
+        if ballot != Ballot::FIRST && instance.recovery_stage < question.recovery_stage() {
+            (instance.recovery_stage, instance.ticks) = (question.recovery_stage(), 0);
+        }
         let answer = match question {
             Question::PreAccept => self.pre_accept(id, effects),
             Question::Accept(decision) => self.accept(id, ballot, decision, effects),
@@ -142,7 +146,9 @@ impl EPaxos {
         let instance = self.instances.entry(id);
         instance.first_record.get_or_insert(lsn);
         match change {
-            Change::Promise(ballot) => (instance.promised, instance.ticks) = (ballot, 0),
+            Change::Promise(ballot) => {
+                (instance.promised, instance.recovery_stage, instance.ticks) = (ballot, 0, 0)
+            }
             Change::Vote(vote) => instance.vote = vote,
             Change::Proposal(proposal) => {
                 let writes = self.locate(&proposal.writes);

@@ -42,7 +42,9 @@ pub(crate) struct Instance {
     pub(crate) is_ready: bool,
     /// Whether a `Waiting` step has named the instance.
     pub(crate) has_many_votes: bool,
-    /// Ticks for which the instance has stayed uncommitted in the promised ballot.
+    /// The latest stage in which the recovery of the promised ballot has asked this replica; 0 if it has not.
+    pub(crate) recovery_stage: u8,
+    /// Ticks for which the instance has stayed uncommitted in that ballot and stage.
     pub(crate) ticks: u64,
     /// The client of each write, by position, unless the write was skipped. Empty except in the incarnation that proposed the instance.
     pub(crate) clients: Vec<Option<Client>>,

@@ -90,6 +90,16 @@ impl Question {
     pub(crate) const fn needs_proposal(&self) -> bool {
         !matches!(self, Self::Recover | Self::Accept(Decision::NoOp))
     }
+
+    /// The stage of a recovery that asks it, counted from 1.
+    pub(crate) const fn recovery_stage(&self) -> u8 {
+        match self {
+            Self::PreAccept => 0,
+            Self::Recover => 1,
+            Self::Validate => 2,
+            Self::Accept(_) => 3,
+        }
+    }
 }
 
 /// The answer to a [`Question`].

@@ -3,8 +3,13 @@
 //! Only a replica that is connected to a majority begins a recovery. The connected replicas take turns, one timeout apart, beginning with the
 //! owner. Each new ballot restarts the turns after a back-off, so that its recovery can finish. The back-off is one timeout in round 1, and
 //! doubles with each round, up to eight timeouts. It also stretches the interval between that recovery's retries. Otherwise the retries of
-//! competing recoveries could arrive faster than a slow replica answers them. The price is that a lost message in a high round can cost the
-//! whole ballot. A replica that crashes during a recovery waits for that back-off too, after its restart.
+//! competing recoveries could arrive faster than a slow replica answers them. A replica that crashes during a recovery waits for that back-off
+//! too, after its restart.
+//!
+//! A back-off has room for one retry, and a recovery has up to three stages. So the turns also restart at the first question of each stage.
+//! Otherwise two replicas whose questions each need a retry would take the instance from each other for ever. Repeated questions restart
+//! nothing, so a recovery that cannot finish delays the next one by at most three waits. Only the time of a new ballot changes, and a ballot
+//! is safe at any time.
 //!
 //! The writes of a no-op return in a new instance, whose ballots begin anew. So each owner has a back-off for round 0, which grows when its
 //! proposals become no-ops. It applies only while the owner is connected to this replica and to a majority, and so can finish its instances.

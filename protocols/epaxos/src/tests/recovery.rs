@@ -1,6 +1,6 @@
 //! One schedule for each rule of recovery.
 
-use super::{ALL, Id, Net, first_of};
+use super::{ALL, Id, Input, Net, Step, first_of};
 
 fn recover_among(net: &mut Net, at: usize, id: Id, among: &[usize]) {
     net.recover(at, id);
@@ -128,10 +128,43 @@ fn a_restarted_replica_repeats_its_lost_questions_at_the_first_message_of_a_peer
     net.append(0, "k");
     net.settle(ALL);
     net.restart(0);
-    net.give(0, qlab_kernel::Input::Timeout);
+    net.give(0, Input::Timeout);
     net.flying.clear();
     // The quorum of this write has the restarted replica, so the write depends on all that it had reserved.
     net.append(1, "j");
     net.settle(&[0, 1]);
     assert_eq!(net.value(1, "j"), "1");
+}
+
+/// The owner and one more replica are down. Replicas 2 and 3 compete in high rounds, and the first copy of each
+/// question reaches only replica 1, as if a queue of its sender were full.
+#[test]
+fn competing_recoveries_finish_although_each_stage_needs_a_retry() {
+    const ALIVE: &[usize] = &[1, 2, 3];
+    for lead_ticks in 0..24 {
+        let (mut net, id) = (Net::new(5), first_of(0));
+        net.ticks(8, ALIVE);
+        let mut copies = Vec::new();
+        let mut tick = |net: &mut Net| {
+            ALIVE.iter().for_each(|at| net.give(*at, Input::Timeout));
+            while let Some((from, to, mut message)) = net.flying.pop_front() {
+                message.steps.retain(|step| {
+                    let Step::Ask { ballot, question, .. } = step else { return true };
+                    let copy = (to, *ballot, std::mem::discriminant(question));
+                    let is_first = !copies.contains(&copy);
+                    copies.push(copy);
+                    to == 1 || !is_first
+                });
+                if ALIVE.contains(&to) {
+                    net.deliver((from, to, message));
+                }
+            }
+        };
+        (0..4).for_each(|_| net.recover(2, id));
+        (0..lead_ticks).for_each(|_| tick(&mut net));
+        (0..4).for_each(|_| net.recover(3, id));
+        // Each of the two stages takes one retry interval of 24 ticks.
+        (0..60).for_each(|_| tick(&mut net));
+        assert!(ALIVE.iter().all(|at| net.is_no_op(*at, id)), "with a lead of {lead_ticks} ticks");
+    }
 }

@@ -32,3 +32,10 @@ fn competing_recoveries_of_slow_replicas_finish() {
     let seed = 2_380_740_006_302;
     swarm::<EPaxos>(seed..seed + 1);
 }
+
+/// With tiny limits, two replicas recover the same instances, and each question must be repeated.
+#[test]
+fn competing_recoveries_with_a_full_queue_finish() {
+    let seed = 1_799_454_298;
+    swarm::<EPaxos>(seed..seed + 1);
+}
