@@ -10,6 +10,9 @@
 //!
 //! A group always has a scout while commands wait: the role is free once its holder is answered, has no
 //! commands, or has not moved for two timeouts.
+//!
+//! Where a replica may censor, the target *replaces* a connection whenever the primary closes it. The commands are
+//! sent again, but a replacement restarts no timeout and cancels no move. So a primary gains no time by it.
 
 use std::ops::Range;
 
@@ -24,6 +27,8 @@ pub(super) struct Link {
     pub(super) up: bool,
     /// When it last came up.
     pub(super) up_ns: u64,
+    /// The same without replacements.
+    pub(super) moved_ns: u64,
     /// Whether its lanes send only probes until it gets an answer.
     pub(super) is_probing: bool,
     /// Sessions of this connection that have something to send.
@@ -74,20 +79,25 @@ impl Driver {
     pub fn link_up(&mut self, link: usize) {
         self.returning.remove(&link);
         let state = &mut self.links[link];
+        let is_replaced = self.may_be_censored && (state.up || state.delayed.is_some());
         if state.up {
             // The target itself has moved the connection.
             self.results.counters.redirects += 1;
             state.is_probing = true;
         }
-        (state.up, state.delayed) = (true, None);
+        let is_kept = !is_replaced && std::mem::take(&mut state.is_kept);
+        if !is_replaced {
+            (state.up, state.delayed, state.moved_ns) = (true, None, self.woken_ns);
+            state.has_complained = [is_kept; 2];
+        }
         (state.up_ns, state.last_frame_ns) = (self.woken_ns, self.woken_ns);
-        let is_kept = std::mem::take(&mut state.is_kept);
-        state.has_complained = [is_kept; 2];
         for number in self.sessions_of(link) {
             let session = &mut self.sessions[number];
             match session.opening {
                 // Byzantine fault tolerance needs sessions that all replicas share. So a late answer counts.
-                Opening::Asked { .. } if self.may_be_censored => session.opening = Opening::Wanted,
+                Opening::Asked { at_ns } | Opening::Repeated { at_ns } if self.may_be_censored => {
+                    session.opening = if is_replaced { Opening::Repeated { at_ns } } else { Opening::Wanted };
+                }
                 // The replica asked before may have opened this session for itself. Two replicas would then
                 // accept the same writes.
                 Opening::Asked { .. } => session.renew(number, &mut self.rng),
@@ -95,7 +105,7 @@ impl Driver {
                 Opening::Open if self.has_bound_sessions && !session.writes.has_sent() => {
                     mutant!(session.renew(number, &mut self.rng), "client: an idle session is kept", ());
                 }
-                Opening::Wanted | Opening::Open => {}
+                Opening::Wanted | Opening::Repeated { .. } | Opening::Open => {}
             }
             if !is_kept {
                 session.writes.park_all();

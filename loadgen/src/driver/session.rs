@@ -22,6 +22,8 @@ pub(crate) enum Opening {
     Wanted,
     /// Requested at this time.
     Asked { at_ns: u64 },
+    /// To be requested again. Its timeout still counts from this time.
+    Repeated { at_ns: u64 },
     /// Done: commands may be sent.
     Open,
 }

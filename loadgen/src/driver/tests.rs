@@ -1,6 +1,7 @@
 //! The driver in simulated time, with a real store behind a network that loses and reorders messages.
 
 mod at_most_once;
+mod censorship;
 mod gathering;
 mod generations;
 mod groups;

@@ -15,6 +15,9 @@
 //! is given up. Where a replica may censor, probes and lost commands go to all replicas. If it then answers
 //! nothing but the probe, all late commands count as lost. One such complaint takes at most 16 requests to all
 //! replicas; the others go to the leader, as usual.
+//!
+//! Nor can it starve a client by closing connections. A command that is sent again for that reason stays late or
+//! becomes late as before: its wait counts from its first attempt, or from the last move of its connection.
 
 use std::time::Duration;
 
@@ -101,11 +104,16 @@ impl Driver {
         let late_before_ns = self.late_before_ns(link, kind, now_ns);
         let session = &mut self.sessions[number];
         let opening_ns = match session.opening {
-            Opening::Asked { at_ns } if kind == LaneKind::Writes => at_ns,
+            Opening::Asked { at_ns } | Opening::Repeated { at_ns } if kind == LaneKind::Writes => at_ns,
             _ => u64::MAX,
         };
         if opening_ns < now_ns.saturating_sub(self.patience_ns(link, now_ns)) {
             return self.on_silence(link, kind, opening_ns, now_ns);
+        }
+        if let Some(since_ns) =
+            self.replaced_wait_ns(number, kind).filter(|since_ns| *since_ns < late_before_ns)
+        {
+            return self.on_silence(link, kind, since_ns, now_ns);
         }
         let lane = self.sessions[number].lane_of(kind);
         if lane.oldest_attempt_ns() >= late_before_ns {
@@ -124,6 +132,14 @@ impl Driver {
         if self.links[link].up && oldest_ns.max(self.links[link].up_ns) < late_before_ns {
             self.on_silence(link, kind, oldest_ns, now_ns);
         }
+    }
+
+    /// Since when a lane has waited, if its connection was replaced meanwhile. Its attempts do not show that time.
+    fn replaced_wait_ns(&mut self, number: usize, kind: LaneKind) -> Option<u64> {
+        let session = &mut self.sessions[number];
+        let link = &self.links[session.link];
+        let since_ns = session.lane_of(kind).first_sent_ns().max(link.moved_ns);
+        (since_ns < link.up_ns).then_some(since_ns)
     }
 
     /// A lane has had no answer to anything that it has sent since `since_ns`.
@@ -169,8 +185,11 @@ impl Driver {
 
     fn park_up_to(&mut self, count_max: usize, link: usize, now_ns: u64) {
         for kind in LaneKind::BOTH {
-            let before_ns = self.late_before_ns(link, kind, now_ns);
+            let late_before_ns = self.late_before_ns(link, kind, now_ns);
             for number in self.sessions_of(link) {
+                let is_late =
+                    self.replaced_wait_ns(number, kind).is_some_and(|since_ns| since_ns < late_before_ns);
+                let before_ns = if is_late { u64::MAX } else { late_before_ns };
                 let parked = self.sessions[number].lane_of(kind).park_before(before_ns, count_max);
                 self.results.counters.timeouts += parked as u64;
                 if parked > 0 {

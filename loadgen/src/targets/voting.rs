@@ -335,7 +335,7 @@ impl<P: Prove> Voting<P> {
             bundle.up = false;
             self.output.push(Event::Down { link });
         } else if bundle.up && group.primary == Some(place) {
-            // Requests to the primary may be lost. The driver sends them again, to all replicas.
+            // Requests to the primary may be lost. The driver sends them again, and their timeouts run on.
             self.output.push(Event::Up { link });
         }
     }

@@ -31,6 +31,12 @@ impl Replicas {
         }
     }
 
+    pub(crate) fn close(&mut self, me: u16, client: LinkId) {
+        if let Some(endpoint) = &mut self.0[usize::from(me)] {
+            endpoint.reject_client(client);
+        }
+    }
+
     pub(crate) fn stop(&mut self, me: u16) {
         if let Some(endpoint) = self.0[usize::from(me)].take() {
             // Closing waits for the peers, and the other replicas must go on meanwhile.

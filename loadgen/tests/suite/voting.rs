@@ -15,6 +15,7 @@ use qlab_loadgen::targets::memory::{Engine, Store};
 use qlab_loadgen::targets::voting::Voting;
 use qlab_machines::answers::Frames;
 use qlab_parts::Votes;
+use qlab_parts::votes::introduction::Introduction;
 use qlab_parts::votes::withholding::{Delivery, Withheld};
 use qlab_transport::{Arrival, LinkId};
 
@@ -25,6 +26,8 @@ const REPLICAS: u16 = 4;
 const MATCHING: usize = 2;
 /// Time after which the backups replace a primary that does not execute requests.
 const VIEW_TIMEOUT: Duration = Duration::from_millis(40);
+/// Each of two connections then ends more often than the client's timeout.
+const CLOSING_INTERVAL: Duration = Duration::from_millis(35);
 
 #[derive(Default)]
 struct Replica {
@@ -44,6 +47,8 @@ struct State {
     is_silent: bool,
     /// When the backups replace the primary.
     view_ends_ns: Option<u64>,
+    /// When the primary next closes a connection, while it is replica 1.
+    closes_at_ns: Option<u64>,
     /// The replica that sends wrong answers.
     byzantine: Option<u16>,
     /// Number of requests that backups received.
@@ -55,6 +60,7 @@ struct State {
     /// A replica that is to stop.
     stopping: Option<u16>,
     chooses_responders: bool,
+    introduces_sessions: bool,
     /// A replica that gives no results.
     mute: Option<u16>,
     /// Frames with results that were sent at once.
@@ -82,6 +88,9 @@ impl Serve for Cluster {
         if state.view_ends_ns.is_some_and(|at_ns| at_ns <= monotonic_ns()) {
             state.change_view(replicas);
         }
+        if state.primary == 1 && state.closes_at_ns.is_some_and(|at_ns| at_ns <= monotonic_ns()) {
+            state.close_oldest_connection(replicas);
+        }
         let stopping = state.stopping.take();
         // Other threads of the model run while a replica stops.
         drop(state);
@@ -106,6 +115,15 @@ impl State {
                         kept.into_frames().for_each(|frame| replicas.reply(me, from, &frame));
                     }
                 }
+            }
+            Arrival::Client { from, frame }
+                if let Some(Introduction(session)) = Introduction::of_frame(&frame) =>
+            {
+                replica.routes.insert(session, from);
+            }
+            // A subscription.
+            Arrival::Client { from, frame } if frame.is_empty() => {
+                replicas.reply(me, from, &moved(Some(self.primary)))
             }
             Arrival::Client { from, frame } => {
                 let (request, proof) = split_request(frame).expect("the generator sends only requests");
@@ -138,13 +156,24 @@ impl State {
         }
     }
 
+    /// Frames over the other connections show that the primary still runs. They are many, so the client reads some after the end.
+    fn close_oldest_connection(&mut self, replicas: &mut Replicas) {
+        self.closes_at_ns = Some(monotonic_ns() + CLOSING_INTERVAL.as_nanos() as u64);
+        let replica = &mut self.replicas[usize::from(self.primary)];
+        let oldest = replica.connections.remove(0);
+        replica.routes.retain(|_, client| *client != oldest);
+        let frame = moved(None);
+        for client in &replica.connections {
+            (0..2_000).for_each(|_| replicas.reply(self.primary, *client, &frame));
+        }
+        replicas.close(self.primary, oldest);
+    }
+
     fn change_view(&mut self, replicas: &mut Replicas) {
         self.primary = (self.primary + 1) % REPLICAS;
         (self.is_silent, self.view_ends_ns) = (false, None);
         for me in 0..REPLICAS {
-            let mut moved = AnswerBuilder::new();
-            moved.moved(Some(NodeId(self.primary)));
-            let frame = moved.finish();
+            let frame = moved(Some(self.primary));
             for client in &self.replicas[usize::from(me)].connections {
                 replicas.reply(me, *client, &frame);
             }
@@ -172,6 +201,12 @@ impl State {
             }
         }
     }
+}
+
+fn moved(primary: Option<u16>) -> Bytes {
+    let mut moved = AnswerBuilder::new();
+    moved.moved(primary.map(NodeId));
+    moved.finish()
 }
 
 /// A frame with a wrong answer to every command, and with a wrong leader.
@@ -210,6 +245,9 @@ fn execute(spec: Spec, prepare: fn(&mut State), observe: fn(Moment, &mut State))
         let mut target = Voting::start(client, votes, 2, prove).unwrap();
         if cluster.0.lock().unwrap().chooses_responders {
             target.choose_responders();
+        }
+        if cluster.0.lock().unwrap().introduces_sessions {
+            target.introduce_sessions();
         }
         let observe = |moment, _| observe(moment, &mut cluster.0.lock().unwrap());
         let outcome = run(target, &spec, observe, pending()).await.unwrap();
@@ -254,6 +292,36 @@ fn requests_to_a_silent_primary_go_to_all_replicas_and_then_to_the_next_primary(
     assert_successful(&outcome);
     assert!(outcome.counters.timeouts > 0 && outcome.counters.redirects >= 2);
     assert_eq!(outcome.counters.disconnects, 0);
+}
+
+#[test]
+fn a_silent_primary_that_closes_its_connections_in_turn_is_replaced() {
+    let (outcome, _) = execute(
+        spec("open:2000"),
+        |state| state.introduces_sessions = true,
+        |moment, state| match moment {
+            Moment::MeasureStart => (state.is_silent, state.closes_at_ns) = (true, Some(0)),
+            Moment::MeasureEnd => assert_eq!(state.primary, 2, "the silent primary was not replaced"),
+            _ => {}
+        },
+    );
+    assert_successful(&outcome);
+}
+
+#[test]
+fn connections_that_are_replaced_while_the_primary_answers_cause_no_timeout() {
+    let (outcome, _) = execute(
+        spec("open:2000"),
+        |state| state.introduces_sessions = true,
+        |moment, state| {
+            if moment == Moment::MeasureStart {
+                state.closes_at_ns = Some(0);
+            }
+        },
+    );
+    assert_successful(&outcome);
+    let counters = outcome.counters;
+    assert!(counters.redirects > 10 && counters.timeouts == 0 && counters.retries < 100, "{counters:?}");
 }
 
 #[test]
