@@ -114,7 +114,7 @@ impl Jolteon {
         effects: &mut Effects<Self>,
     ) -> Checked {
         if checkpoint.index <= self.stable().index {
-            self.send_certificates(from, effects);
+            self.answer_lagging(from, effects);
             return Ok(());
         }
         self.verify_signature(from, &checkpoint, signature)?;

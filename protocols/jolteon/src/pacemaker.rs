@@ -172,7 +172,7 @@ impl Jolteon {
         let timeout = Timeout { round, high_round: certificates.high.round() };
         self.on_certificates(certificates, effects)?;
         if round != self.rotation.last_of_view(self.safety.round()) {
-            self.send_certificates(from, effects);
+            self.answer_lagging(from, effects);
             return Ok(());
         }
         self.pacemaker.timeouts.retain(|_, (held, _)| held.round == round);
@@ -230,6 +230,15 @@ impl Jolteon {
             self.stabilize(stable, effects);
         }
         Ok(())
+    }
+
+    /// Sends the certificates to a peer whose message shows that it lacks some, within the budget of that peer.
+    pub(crate) fn answer_lagging(&mut self, peer: NodeId, effects: &mut Effects<Self>) {
+        if self.sent_certificates.has_room(peer) {
+            let sent = effects.sends().len();
+            self.send_certificates(peer, effects);
+            self.sent_certificates.charge_sent(peer, &effects.sends()[sent..]);
+        }
     }
 
     pub(crate) fn send_certificates(&mut self, to: NodeId, effects: &mut Effects<Self>) {

@@ -83,6 +83,7 @@ pub(crate) fn recover(
         fetching: Default::default(),
         sent_blocks: Budget::for_answers(config.snapshot_chunk_bytes),
         sent_proposals: Budget::for_answers(config.snapshot_chunk_bytes),
+        sent_certificates: Budget::for_answers(config.snapshot_chunk_bytes),
         checkpoints: Checkpoints::new(seat, config.snapshot_chunk_bytes, images, snapshot),
         durable: effects.last(),
         own: Default::default(),

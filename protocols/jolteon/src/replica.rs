@@ -51,6 +51,7 @@ pub struct Jolteon {
     /// Bytes that each peer has asked for in this status interval.
     pub(crate) sent_blocks: Budget,
     pub(crate) sent_proposals: Budget,
+    pub(crate) sent_certificates: Budget,
 
     pub(crate) durable: Lsn,
     /// Signed messages to this replica itself. Like those to peers, each waits for a record.
@@ -106,6 +107,7 @@ impl Protocol for Jolteon {
                 self.status_at = now + self.config.status_interval;
                 self.sent_blocks.renew(self.config.status_interval);
                 self.sent_proposals.renew(self.config.status_interval);
+                self.sent_certificates.renew(self.config.status_interval);
                 self.review_requests(now);
                 self.repeat_and_ask(now, effects);
                 self.review_checkpoints(now, effects);
@@ -197,7 +199,7 @@ impl Jolteon {
             Message::WantProposal(_) if !self.sent_proposals.has_room(from) => {}
             Message::WantProposal(round) => {
                 self.send_proposal(now, from, round, effects);
-                self.sent_proposals.charge_sent(&effects.sends()[sent..]);
+                self.sent_proposals.charge_sent(from, &effects.sends()[sent..]);
             }
             Message::Vote { vote, signature } => self.on_vote(from, vote, signature, effects),
             Message::Timeout { round, certificates, signature } => {
@@ -209,7 +211,7 @@ impl Jolteon {
                     || committed < self.committed().round
                     || stable < self.stable().index
                 {
-                    self.send_certificates(from, effects);
+                    self.answer_lagging(from, effects);
                 }
             }
             Message::Certificates(certificates) => self.on_certificates(certificates, effects)?,
@@ -222,7 +224,7 @@ impl Jolteon {
             Message::Fetch { qc, fetched, executed } => {
                 self.checkpoints.transfer.keep_for(from, now);
                 self.on_fetch(from, &qc, [fetched, executed], effects)?;
-                self.sent_blocks.charge_sent(&effects.sends()[sent..]);
+                self.sent_blocks.charge_sent(from, &effects.sends()[sent..]);
             }
             Message::Blocks { blocks, qc, ends_answer } => {
                 self.on_blocks(now, from, (&blocks, &qc), ends_answer, effects)?

@@ -13,7 +13,7 @@ const SIGNATURES: Knob = Knob { usual: 1024, tiny: 16 };
 
 #[derive(Debug)]
 pub(crate) struct Budgets {
-    /// What a status causes to be sent again.
+    /// What a status causes to be sent again, and the proposals of a plan that it makes this replica look at.
     pub(crate) statuses: Budget,
     pub(crate) bodies: Budget,
     pub(crate) votes: Budget,
@@ -49,7 +49,7 @@ impl Pbft {
         if budget(&mut self.budgets).has_room(peer) {
             let before = effects.sends().len();
             answer(self, effects);
-            budget(&mut self.budgets).charge_sent(&effects.sends()[before..]);
+            budget(&mut self.budgets).charge_sent(peer, &effects.sends()[before..]);
         }
     }
 }

@@ -17,7 +17,7 @@ use qlab_kernel::{Effects, Index, NodeId, Term, Time};
 use qlab_keys::Digest;
 
 use crate::Pbft;
-use crate::message::Message;
+use crate::message::{Message, Proposal};
 use crate::record::Record;
 use crate::request::Requests;
 use crate::slots::Acceptance;
@@ -130,6 +130,8 @@ impl Pbft {
         let makes_no_progress = self.transfer.peers_executed.insert(from, executed) == Some(executed);
         if self.planned.is_some_and(|last| executed < last) {
             self.accept_planned(now, effects);
+            let proposals = self.views.begun.as_ref().map_or(0, |(new_view, _)| new_view.proposals.len());
+            self.budgets.statuses.charge_bytes(from, proposals * size_of::<Proposal>());
         }
         let is_far = |last: Index, ahead: Index| last.0 + (self.config.log_window / 2) as u64 <= ahead.0;
         // A peer that has executed as much lacks only checkpoint messages. They may be on their way, so it gets the proof only if

@@ -57,10 +57,14 @@ impl Budget {
         self.charge(peer, bytes.max(self.base / MESSAGES_MAX.get()).min(self.left(peer)));
     }
 
-    /// Charges each message to its receiver.
-    pub fn charge_sent(&mut self, sent: &[Outgoing<impl Wire>]) {
-        for Outgoing { to, message, .. } in sent {
-            self.charge_bytes(*to, encoded_len(message));
+    /// Charges the messages that a request has caused to its sender, whoever receives them. A request without an answer costs
+    /// as much as a small message.
+    pub fn charge_sent(&mut self, peer: NodeId, sent: &[Outgoing<impl Wire>]) {
+        if sent.is_empty() {
+            self.charge_bytes(peer, 0);
+        }
+        for Outgoing { message, .. } in sent {
+            self.charge_bytes(peer, encoded_len(message));
         }
     }
 

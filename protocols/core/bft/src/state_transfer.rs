@@ -151,7 +151,7 @@ impl<S: Stable> StateTransfer<S> {
     }
 
     /// Answers a request for pieces or their hashes, within the budget of the peer.
-    /// Returns false if the snapshot is neither among `held` nor being sent to that peer.
+    /// Returns false if the snapshot is neither among `held` nor being sent to that peer. The budget then pays for one small message.
     pub fn serve(
         &mut self,
         now: Time,
@@ -160,11 +160,14 @@ impl<S: Stable> StateTransfer<S> {
         held: &BTreeMap<Index, Snapshot>,
         effects: &mut Effects<S::Of>,
     ) -> bool {
-        let outgoing = self.outgoing.get(&to).map(|(outgoing, _)| outgoing).filter(|it| it.index == index);
-        let Some(snapshot) = outgoing.or_else(|| held.get(&index)).cloned() else { return false };
         if !self.budget.has_room(to) {
             return true;
         }
+        let outgoing = self.outgoing.get(&to).map(|(outgoing, _)| outgoing).filter(|it| it.index == index);
+        let Some(snapshot) = outgoing.or_else(|| held.get(&index)).cloned() else {
+            self.budget.charge_bytes(to, 0);
+            return false;
+        };
         let chunks = snapshot.chunks_from(have_bytes, self.chunk_bytes).take(ANSWER_PIECES.get());
         let chunks = chunks.inspect(|chunk| self.budget.charge_bytes(to, chunk.bytes.len()));
         // Early: the receiver accepts a piece only if f + 1 replicas report the same hash.

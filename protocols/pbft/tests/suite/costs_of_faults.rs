@@ -69,6 +69,52 @@ fn a_new_view_prepares_only_the_entries_that_a_replica_lacks() {
     assert!(prepares.get() < 20, "{} prepares", prepares.get());
 }
 
+/// How many of 10,000 statuses of `from` get an answer from replica 2, which is in view 1.
+fn answered_statuses(world: &mut World, from: u16) -> usize {
+    world.members[2].sends.clear();
+    let status = Message::Status { view: Term(0), active: true, stable: Index(0), executed: Index(0) };
+    (0..10_000).for_each(|_| world.receive(2, from, status.clone()));
+    let sends = world.members[2].sends.iter();
+    sends.filter(|sent| sent.to == NodeId(from) && matches!(sent.message, Message::NewView(_))).count()
+}
+
+/// The primary of view 0 fails after 500 entries, which the plan of view 1 has again.
+fn after_a_view_change_with_a_long_plan() -> World {
+    let mut world = World::new(config());
+    world.write_in_turn(0, clients(500));
+    world.pass(SECOND);
+    world.disconnected.insert(NodeId(0));
+    world.write_to_all(0);
+    world.run_until(5 * SECOND, |world| world.have_executed(1..4, 501));
+    world.pass(SECOND);
+    world
+}
+
+/// A status that does not repeat the last one gets no answer, but makes its receiver look at the whole plan.
+#[test]
+fn statuses_without_an_answer_use_up_the_budget_of_their_sender_alone() {
+    let mut world = after_a_view_change_with_a_long_plan();
+    for number in 0..400 {
+        let executed = Index(number % 2);
+        world.receive(2, 0, Message::Status { view: Term(1), active: true, stable: Index(0), executed });
+    }
+    assert_eq!(answered_statuses(&mut world, 0), 0);
+    // Each costs the plan twice, in its walk and in the new-view message: about 100 KiB of 16 MiB.
+    assert!((130..160).contains(&answered_statuses(&mut world, 3)));
+}
+
+#[test]
+fn requests_for_a_snapshot_that_is_gone_get_a_limited_number_of_proofs() {
+    let mut world = World::new(Config { checkpoint_entries: 1, ..config() });
+    world.write_in_turn(0, clients(4));
+    world.pass(SECOND);
+    world.members[0].sends.clear();
+    let fetch = Message::FetchState { seq: Index(1), have_bytes: 0, hashes: false };
+    (0..10_000).for_each(|_| world.receive(0, 3, fetch.clone()));
+    let proofs = world.members[0].sends.len();
+    assert!((8_000..=8_192).contains(&proofs), "{proofs}");
+}
+
 /// Replica 3 accepts a last proposal, is cut off for a second, and has just returned.
 fn after_a_lone_vote() -> World {
     let mut world = World::new(config());

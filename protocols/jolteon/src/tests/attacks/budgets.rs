@@ -76,3 +76,24 @@ fn jolteon_limits_fetched_blocks_and_proposals() {
     assert_is_limited(&mut cluster, &Message::Fetch { qc, fetched: genesis, executed: genesis });
     assert_is_limited(&mut cluster, &Message::WantProposal(Round(1)));
 }
+
+#[test]
+fn jolteon_limits_the_certificates_with_which_it_answers_a_peer_that_lags() {
+    let mut cluster = with_a_large_entry(Cluster::<Jolteon>::new(4, &Config { keys: keys(), ..stable() }));
+    let (round, signature) = (Round(0), qlab_keys::Signature([0; 64]));
+    let messages = [
+        Message::Status { round, high_round: round, committed: round, stable: Index(0) },
+        Message::Timeout { round, certificates: Default::default(), signature },
+        Message::Checkpoint { checkpoint: Default::default(), signature },
+        Message::FetchState { index: Index(99), have_bytes: 0, hashes: false },
+    ];
+    let member = &mut cluster.members[0];
+    for message in messages {
+        member.pass(100 * MILLISECOND);
+        member.sends.clear();
+        for from in [BYZANTINE, NodeId(2)] {
+            (0..10_000).for_each(|_| member.give(Input::Message { from, message: message.clone() }));
+            assert_eq!(member.sends.drain(..).count(), 8_192, "{message:?}");
+        }
+    }
+}
