@@ -17,7 +17,8 @@ use qlab_kernel::{
     WallTime,
 };
 
-/// Messages that wait for the journal. Further ones are lost, as on a full link. Otherwise they would pile up behind a stalled disk.
+/// Messages that wait for the journal. Those of further bursts are lost, as on a full link. Otherwise they would pile up behind a stalled
+/// disk. A burst is kept whole: if it were cut, each copy of a large broadcast would miss the same peers, however fast the disk is.
 const WAITING_MESSAGES_MAX: Knob = Knob { usual: 1 << 16, tiny: 32 };
 /// The same for replies.
 const WAITING_REPLIES_MAX: Knob = Knob { usual: 1 << 18, tiny: 4 };
@@ -103,10 +104,11 @@ impl<P: Protocol> Driver<P> {
 
     /// Separates the messages that may be sent now from those that wait.
     fn separate_messages(&mut self) {
+        let has_room = self.gated.len() < WAITING_MESSAGES_MAX.get();
         for outgoing in self.effects.take_sends() {
             if outgoing.after <= self.durable {
                 self.ready.push(outgoing);
-            } else if self.gated.len() < WAITING_MESSAGES_MAX.get() {
+            } else if has_room {
                 self.gated.push_back(outgoing);
             }
         }
@@ -279,6 +281,17 @@ mod tests {
             );
         }
         assert_eq!(driver.waiting().count(), WAITING_MESSAGES_MAX.get());
+    }
+
+    #[test]
+    fn a_large_burst_loses_no_message_while_the_disk_keeps_up() {
+        let seat = Seat { me: NodeId(0), members: NodeSet::first(2), seed: 1 };
+        let mut driver = Driver::<Relay>::recover(seat, &(), Time(0), std::iter::empty(), Lsn::ZERO);
+        let inputs =
+            vec![Input::Message { from: NodeId(1), message: Number(2) }; WAITING_MESSAGES_MAX.get() + 1];
+        driver.burst(Time(0), WallTime(0), Lsn::ZERO, inputs);
+        driver.burst(Time(0), WallTime(0), driver.last(), []);
+        assert_eq!(driver.take_sends().len(), WAITING_MESSAGES_MAX.get() + 1);
     }
 
     #[test]
