@@ -59,6 +59,8 @@ pub struct Votes {
     /// The leader that each replica named last.
     named_leaders: Vec<Option<NodeId>>,
     leader: Option<NodeId>,
+    /// The replicas that still name a leader that has been replaced.
+    outdated: NodeSet,
     unordered_reads: bool,
     /// Whether a replica has ever given an answer that needs 2f + 1 votes.
     has_tentative: bool,
@@ -83,6 +85,7 @@ impl Votes {
             begun: VecDeque::new(),
             named_leaders: vec![None; replicas],
             leader: None,
+            outdated: NodeSet::EMPTY,
             unordered_reads: false,
             has_tentative: false,
             frames: Frames::default(),
@@ -145,7 +148,7 @@ impl Votes {
     /// Forgets the leader, because it does not answer. Only what replicas say from now on counts.
     pub fn forget_leader(&mut self) {
         self.named_leaders.fill(None);
-        self.leader = None;
+        (self.leader, self.outdated) = (None, NodeSet::EMPTY);
     }
 
     /// Whether f + 1 correct replicas may be too few: for tentative answers, or to name a leader, who does not name itself.
@@ -186,11 +189,22 @@ impl Votes {
         let named = &mut self.named_leaders[usize::from(from.0)];
         // Only a replica that changes its answer can change the leader. Otherwise two groups that disagree would send clients
         // back and forth.
-        if std::mem::replace(named, leader) != leader
-            && self.named_leaders.iter().filter(|named| **named == leader).count() >= self.matching
-        {
-            self.leader = leader.or(self.leader);
+        if std::mem::replace(named, leader) == leader {
+            return;
         }
+        self.outdated.remove(from);
+        let Some(leader) = leader.filter(|leader| Some(*leader) != self.leader) else { return };
+        if self.naming(leader).difference(self.outdated).len() >= self.matching
+            && let Some(former) = self.leader.replace(leader)
+        {
+            // Otherwise a Byzantine replica could side with two correct ones in turn, and each change would restart the timeouts.
+            self.outdated = self.outdated.union(self.naming(former));
+        }
+    }
+
+    fn naming(&self, leader: NodeId) -> NodeSet {
+        let replicas = NodeSet::first(self.replicas).iter();
+        replicas.filter(|replica| self.named_leaders[usize::from(replica.0)] == Some(leader)).collect()
     }
 
     fn count_busy(&mut self, from: NodeId, answer: &Answer<'_>) {

@@ -181,6 +181,20 @@ fn command_is_refused_when_enough_replicas_are_busy_and_can_be_requested_again()
 }
 
 #[test]
+fn one_replica_cannot_change_the_leader_back_and_forth() {
+    let mut votes = Votes::new(4, 2);
+    take(&mut votes, 1, &moved_to(0));
+    take(&mut votes, 2, &moved_to(3));
+    let leaders = [0, 3, 0, 3, 0].map(|named| {
+        take(&mut votes, 3, &moved_to(named));
+        votes.leader().unwrap().0
+    });
+    assert_eq!(leaders, [0, 3, 3, 3, 3]);
+    take(&mut votes, 2, &moved_to(0));
+    assert_eq!(votes.leader(), Some(NodeId(0)), "a second replica has changed its answer");
+}
+
+#[test]
 fn leader_changes_only_when_enough_replicas_agree_after_one_changed_its_answer() {
     let mut votes = Votes::new(4, 2);
     take(&mut votes, 3, &moved_to(3));
