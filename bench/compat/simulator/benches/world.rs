@@ -37,6 +37,7 @@ fn calm() -> Schedule {
             sync_max: Duration::from_micros(200),
             think_max: Duration::from_micros(1),
         },
+        paths: None,
         injections: Vec::new(),
     }
 }

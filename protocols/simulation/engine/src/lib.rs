@@ -25,6 +25,7 @@
 //! | [`marks`] | counts notable events: whether a campaign reached the states it was meant to reach |
 //! | [`scenario`] | scripted runs: text files, in which nothing happens without a command |
 //! | [`pump`] | a cluster without faults or latencies, to measure the cores alone |
+//! | `connection` | what a host tells its core about the messages to each peer, in half of the worlds |
 //! | `nemesis` | injects the scheduled faults |
 //! | `view_partitions` | partitions that change with the view; they separate twins and make replicas lag |
 //! | `byzantine_client` | clients that violate the protocol |
@@ -32,7 +33,7 @@
 //! | `event_queue`, `network`, `clock`, `process`, `client_answers`, `clients` | the parts of a world |
 //! | `shrink`, `trace`, `panics` | reduce a failing world, log its events, catch panics |
 //!
-//! Trade-offs. Frames are not encrypted and connections do not break: a message is lost or not. Bursts of a process and syncs of
+//! Trade-offs. Frames are not encrypted, and each message is lost or not by itself. Bursts of a process and syncs of
 //! its disk are separate events that never overlap. States are small, so that a world of seconds takes milliseconds.
 
 #![forbid(unsafe_code)]
@@ -42,6 +43,7 @@ pub mod campaign;
 mod client_answers;
 mod clients;
 mod clock;
+mod connection;
 mod connectivity;
 mod description;
 pub mod draw;
@@ -77,6 +79,7 @@ pub mod internal {
 }
 
 pub use campaign::{Failure, Summary, attempt, campaign, cut_down};
+pub use connection::KnownPaths;
 pub use connectivity::Connectivity;
 pub use description::Description;
 pub use draw::pick;

@@ -9,6 +9,7 @@ use qlab_kernel::limits::SESSIONS_MAX;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg32;
 
+use crate::connection::KnownPaths;
 use crate::draw::{below, pick};
 use crate::faults::{Choice, Fault, FaultSet};
 
@@ -38,6 +39,8 @@ pub struct Schedule {
     pub faults: FaultSet,
     /// Latencies and fault rates of the network, the disks and the processes.
     pub conditions: Conditions,
+    /// What hosts know about their connections; `None` if they tell their cores nothing.
+    pub paths: Option<KnownPaths>,
     /// The scheduled faults, in order of time.
     pub injections: Vec<Injection>,
     /// The name of the system's [`Variant`](crate::Variant) that this world has, if any.
@@ -132,6 +135,7 @@ impl Schedule {
             fault_phase,
             faults,
             conditions: Conditions::of(faults, &mut chance),
+            paths: KnownPaths::of(seed),
             injections: Vec::new(),
             variant: None,
         };
@@ -147,9 +151,12 @@ impl Schedule {
         let faults: Vec<&str> = self.faults.iter().map(Fault::name).collect();
         let faults = if faults.is_empty() { "none".to_owned() } else { faults.join(" ") };
         let by_view = if self.conditions.partitions_by_view { "; partitions are by view" } else { "" };
+        let paths = self.paths.map_or_else(String::new, |KnownPaths { bulk_bytes, idle_timeout }| {
+            format!("; cores know their paths, with bulk messages of {bulk_bytes} bytes and an idle timeout of {idle_timeout:?}")
+        });
         format!(
             "{nodes} replicas that remember {sessions_max} sessions, {clients} clients with {in_flight} requests of up to \
-             {commands_max} commands in flight, {keys} keys of {value_bytes} bytes, {fault_phase:?} with these faults: {faults}{by_view}"
+             {commands_max} commands in flight, {keys} keys of {value_bytes} bytes, {fault_phase:?} with these faults: {faults}{by_view}{paths}"
         )
     }
 

@@ -1,4 +1,5 @@
-//! Reduces a failing world as long as the same law is broken: fewer faults, kinds of faults and clients, and a shorter fault phase.
+//! Reduces a failing world as long as the same law is broken: fewer faults, kinds of faults and clients, a shorter fault phase,
+//! and no knowledge of paths.
 
 use std::time::Duration;
 
@@ -26,8 +27,12 @@ struct Shrinking<F> {
 impl<F: FnMut(&Schedule) -> bool> Shrinking<F> {
     /// Tries every reduction once. Returns whether any of them succeeded.
     fn round(&mut self) -> bool {
-        // All four run, without short-circuiting: each makes the others cheaper.
-        self.drop_injections() | self.drop_kinds() | self.drop_time() | self.drop_clients()
+        // All run, without short-circuiting: each makes the others cheaper.
+        self.drop_injections()
+            | self.drop_kinds()
+            | self.drop_paths()
+            | self.drop_time()
+            | self.drop_clients()
     }
 
     fn drop_injections(&mut self) -> bool {
@@ -57,6 +62,10 @@ impl<F: FnMut(&Schedule) -> bool> Shrinking<F> {
             succeeded |= self.accept(self.best.without(kind));
         }
         succeeded
+    }
+
+    fn drop_paths(&mut self) -> bool {
+        self.best.paths.is_some() && self.accept(Schedule { paths: None, ..self.best.clone() })
     }
 
     fn drop_time(&mut self) -> bool {
@@ -100,5 +109,24 @@ impl<F: FnMut(&Schedule) -> bool> Shrinking<F> {
             self.best = candidate;
         }
         fails
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::faults::Choice;
+
+    #[test]
+    fn knowledge_of_paths_stays_only_if_the_failure_needs_it() {
+        let mut schedules = (0..).map(|seed| Schedule::of(seed, Choice::Swarm, |nodes| nodes));
+        let schedule = schedules.find(|schedule| schedule.paths.is_some()).unwrap();
+        let (needs_them, needs_none) =
+            (shrink(&schedule, |it| it.paths.is_some()), shrink(&schedule, |_| true));
+        assert_eq!((needs_them.paths, needs_none.paths), (schedule.paths, None));
+        assert_eq!(
+            [needs_them, needs_none].map(|it| it.in_words().contains("know their paths")),
+            [true, false]
+        );
     }
 }

@@ -9,9 +9,11 @@ use qlab_machines::MachineKind;
 
 /// Events in the worlds of all systems whose replicas keep their state in a journal.
 const JOURNAL_EVENTS: &[&str] = &[
+    "bursts that knew a peer to be unreachable",
     "compacted its log",
     "ended by its disk",
     "ended within a commit",
+    "knew their paths",
     "refused a damaged journal",
     "requests asked again",
     "requests refused",

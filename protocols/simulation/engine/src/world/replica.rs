@@ -5,6 +5,7 @@ use std::fmt::Debug;
 use std::rc::Rc;
 
 use qlab_journal::JournalError;
+use qlab_kernel::path::Path;
 use qlab_kernel::{Chain, Input, Lane, Lsn, Members, NodeId, NodeSet, Term, Time};
 use qlab_machines::Locks;
 use rand_pcg::Pcg32;
@@ -65,6 +66,7 @@ pub(crate) trait Replica: Any {
     fn locks(&self) -> Option<&Locks>;
     fn leader(&self) -> Option<NodeId>;
     fn backlog(&self) -> usize;
+    fn set_paths(&mut self, paths: &[Path]);
     fn members(&self) -> Option<Members>;
     fn change_members(&mut self, voters: NodeSet);
     fn takes_part(&self) -> bool;
@@ -123,6 +125,10 @@ impl<S: Subject> Replica for Running<S> {
 
     fn backlog(&self) -> usize {
         self.core().backlog()
+    }
+
+    fn set_paths(&mut self, paths: &[Path]) {
+        self.replica.driver_mut().set_paths(paths);
     }
 
     fn members(&self) -> Option<Members> {
