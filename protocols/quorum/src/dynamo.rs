@@ -47,6 +47,20 @@
 //! Retries use sessions, as in [`abd`](crate::abd): the replica that opened a session executes each of its requests once. After a
 //! restart of that replica the session is `EXPIRED`.
 //!
+//! # Why a forged context harms only its own key
+//!
+//! A client can name dots that no replica has given, in the vector or singly, for its coordinator or for any other replica. It can
+//! so remove values of the key that it writes, and exhaust that key's counters. The forged counts spread with the key's state, by
+//! writes, handoff and repair, and return from the journal. Only one number passes from the state of a key to other keys: the
+//! counter that a replica remembers for its forgotten keys, in step 1. The replica limits that counter to the number of its last
+//! journal record, when it forgets a key and when it restarts.
+//!
+//! 1. The limit keeps the dots of every key without a forged context unique. Each write adds one to the larger of the key's counter
+//!    and the remembered one, and makes one record. So by induction no such dot exceeds the number of its record, and the limit
+//!    never lowers it. Durable records keep their numbers through restarts and compaction. A dot whose record a crash has lost was
+//!    never sent. A coordinator that is not a home learns from the homes only counters that it has recorded itself.
+//! 2. So the counters of these keys grow no faster than the journal, whatever clients send, and are never exhausted.
+//!
 //! # Guarantees
 //!
 //! | quorums | siblings | last writer wins |
@@ -94,8 +108,7 @@
 //! States are short if clients read before they write, or if each key has one
 //! client. They grow with every blind write, up to
 //! [`SIBLINGS_MAX`](qlab_causality::dotted::SIBLINGS_MAX) values or [`SIBLINGS_BYTES_MAX`] bytes; then writes are answered `FULL`
-//! until a client writes with the context of a new read. A client that forges a context can remove values only from the keys that
-//! it writes.
+//! until a client writes with the context of a new read.
 
 mod answering;
 mod anti_entropy;

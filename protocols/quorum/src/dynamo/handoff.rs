@@ -202,7 +202,7 @@ impl Dynamo {
     /// Forgets a key, except for upper bounds of its dots and timestamps.
     pub(super) fn forget(&mut self, key: &[u8], effects: &mut Effects<Self>) {
         let Some(entry) = self.store.get(key) else { return };
-        self.forgotten.add(self.seat.me, &entry.state);
+        self.forgotten.add(self.seat.me, &entry.state, effects.last());
         let key = Bytes::copy_from_slice(&entry.key);
         self.rewriting.grew(key.len());
         effects.persist(Record::Forgotten { key: key.clone(), forgotten: self.forgotten });

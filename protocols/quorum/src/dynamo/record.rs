@@ -4,7 +4,7 @@ use bytes::Bytes;
 use qlab_causality::HybridTime;
 use qlab_kernel::fields::{Key, List};
 use qlab_kernel::limits::SESSIONS_MAX;
-use qlab_kernel::{NodeId, SessionId, wire};
+use qlab_kernel::{Lsn, NodeId, SessionId, wire};
 use qlab_parts::rewriting::Items;
 
 use super::content::{State, state_bytes};
@@ -56,13 +56,14 @@ pub struct Forgotten {
 }
 
 impl Forgotten {
-    /// `me` forgets a key with this state.
-    pub(super) fn add(&mut self, me: NodeId, state: &State) {
-        self.merge(Self { dot: state.context().get(me), written_at: state.last_written_at() });
+    /// `me` forgets a key with this state, when `last` is its last journal record.
+    pub(super) fn add(&mut self, me: NodeId, state: &State, last: Lsn) {
+        self.merge(Self { dot: state.context().get(me), written_at: state.last_written_at() }, last);
     }
 
-    pub(super) fn merge(&mut self, other: Self) {
-        self.dot = self.dot.max(other.dot);
+    /// A counter above the number of the `last` record comes from a forged context, and must not reach other keys.
+    pub(super) fn merge(&mut self, other: Self, last: Lsn) {
+        self.dot = self.dot.max(other.dot.min(last.0));
         self.written_at = self.written_at.max(other.written_at);
     }
 }

@@ -92,7 +92,7 @@ impl Dynamo {
         match record {
             Record::Life { incarnation, forgotten } => {
                 self.incarnation.follow(incarnation);
-                self.forgotten.merge(forgotten);
+                self.forgotten.merge(forgotten, lsn);
             }
             Record::Opened { sessions } => self.sessions.expire(sessions),
             Record::Held { key, state } => {
@@ -105,7 +105,7 @@ impl Dynamo {
             }
             Record::Forgotten { key, forgotten } => {
                 self.store.remove(&key);
-                self.forgotten.merge(forgotten);
+                self.forgotten.merge(forgotten, lsn);
             }
             Record::Images { images } => {
                 for (key, state) in images.iter() {
