@@ -287,6 +287,12 @@ fn failures(point: &Point, outcome: &Outcome, window: &Window) -> Vec<String> {
     if full > 0 {
         remarks.push(format!("{full} writes were refused: {}", point.limit_of_stores()));
     }
+    let rereads = outcome.counters.rereads;
+    if rereads > 0 {
+        remarks.push(format!(
+            "{rereads} reads of full keys followed these refusals, and do not count as operations"
+        ));
+    }
     for (error, calls) in &outcome.errors {
         remarks.push(format!("{} answered {calls} calls with the error {error:?}", point.system));
     }

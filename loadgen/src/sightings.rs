@@ -5,14 +5,19 @@
 //! sessions have read and written. Nothing replaces the writes of another generator if the load has no
 //! reads. So generators that share such a load divide its keys, and each takes the arrivals of its own.
 
+mod single_dots;
+
 use std::ops::Range;
 
 use bytes::Bytes;
-use qlab_causality::context::{ClientContext, Reading};
+use qlab_causality::Dot;
+use qlab_causality::context::{ClientContext, Reading, version_of};
+use qlab_kernel::eventual::Version;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
-use crate::history::{FOREIGN, NEVER};
+use self::single_dots::SingleDots;
+use crate::history::FOREIGN;
 use crate::values::Values;
 
 /// A read and the values that it found.
@@ -28,8 +33,7 @@ pub struct Sighting {
 }
 
 impl Sighting {
-    /// From its sending to its answer, or to [`NEVER`] if that time is not known.
-    #[doc(hidden)]
+    /// From its sending to its answer.
     #[must_use]
     pub const fn time_ns(&self) -> Range<u64> {
         self.sent_ns..self.answered_ns
@@ -42,9 +46,6 @@ pub struct Sightings {
     reads: Vec<Sighting>,
     values: Vec<u64>,
     replacements: Vec<Replacement>,
-    /// The places of those that a store need not have made, ascending.
-    #[serde(default)]
-    uncertain: Vec<usize>,
 }
 
 /// A write whose context covered an earlier value.
@@ -54,41 +55,29 @@ pub struct Replacement {
     pub replaced: u64,
     /// Id of the value that was written.
     pub by: u64,
+    /// Whether the store must have made it if the write took effect. A retry may name other values than the copy that took effect, and a
+    /// replica remembers only so many single dots of writes that have not reached it.
+    pub is_certain: bool,
 }
 
 impl Sightings {
     /// Records a read.
-    pub fn saw(&mut self, key: u32, sent_ns: u64, values: impl Iterator<Item = u64>) {
-        self.saw_during(key, sent_ns..NEVER, values);
-    }
-
-    /// The same with the time of its answer.
-    #[doc(hidden)]
-    pub fn saw_during(&mut self, key: u32, time_ns: Range<u64>, values: impl Iterator<Item = u64>) {
+    pub fn saw(&mut self, key: u32, time_ns: Range<u64>, values: impl Iterator<Item = u64>) {
         let (first, Range { start: sent_ns, end: answered_ns }) = (self.values.len(), time_ns);
         self.values.extend(values);
         self.reads.push(Sighting { key, sent_ns, answered_ns, first, count: self.values.len() - first });
     }
 
     /// Records that the write of one value replaces another value.
-    pub fn replaced(&mut self, replaced: u64, by: u64) {
-        self.replacements.push(Replacement { replaced, by });
-    }
-
-    /// The same, and whether an acknowledgement of the write proves it.
-    #[doc(hidden)]
-    pub fn replaced_with_certainty(&mut self, Replacement { replaced, by }: Replacement, is_certain: bool) {
-        self.uncertain.extend((!is_certain).then_some(self.replacements.len()));
-        self.replaced(replaced, by);
+    pub fn replaced(&mut self, replacement: Replacement) {
+        self.replacements.push(replacement);
     }
 
     /// Adds those of a generator that has other keys.
     pub(crate) fn append(&mut self, other: &Self) {
-        other
-            .reads
-            .iter()
-            .for_each(|read| self.saw_during(read.key, read.time_ns(), other.values(read).iter().copied()));
-        self.uncertain.extend(other.uncertain.iter().map(|place| self.replacements.len() + place));
+        for read in &other.reads {
+            self.saw(read.key, read.time_ns(), other.values(read).iter().copied());
+        }
         self.replacements.extend(&other.replacements);
     }
 
@@ -109,24 +98,24 @@ impl Sightings {
     pub fn replacements(&self) -> &[Replacement] {
         &self.replacements
     }
-
-    /// The same, each with whether an acknowledgement of its write proves it. A retry may name more than the copy
-    /// that took effect, and a replica remembers only so many single writes that have not reached it.
-    #[doc(hidden)]
-    pub fn with_certainty(&self) -> impl Iterator<Item = (Replacement, bool)> {
-        let mut uncertain = self.uncertain.iter().peekable();
-        self.replacements
-            .iter()
-            .enumerate()
-            .map(move |(place, it)| (*it, uncertain.next_if_eq(&&place).is_none()))
-    }
 }
 
 /// The context of each key, and all reads and writes so far.
 #[derive(Debug, Default)]
 pub(crate) struct Contexts {
     keys: FxHashMap<u32, Known>,
+    /// By their ids, the writes that have named single dots, were sent once, and are not known to have taken effect.
+    namings: FxHashMap<u64, Naming>,
     sightings: Sightings,
+}
+
+/// The single dots of a write.
+#[derive(Debug)]
+struct Naming {
+    /// The places of their replacements.
+    places: Range<usize>,
+    /// [`SingleDots::covered`] when the write was sent.
+    covered: usize,
 }
 
 /// What the generator knows of a key.
@@ -135,6 +124,10 @@ struct Known {
     context: ClientContext<Current>,
     /// Values that the context covers and that no acknowledged write has replaced.
     current: Vec<Current>,
+    /// `None` until a write needs a single dot.
+    single_dots: Option<Box<SingleDots>>,
+    /// When a read was last answered, or begun because of a refusal.
+    read_ns: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -156,12 +149,17 @@ impl Contexts {
         written: &Values,
     ) -> Option<Option<u64>> {
         let Reading { context, values } = Reading::decode(Bytes::copy_from_slice(bytes)).ok()?;
-        let ids = || values.iter().map(|value| written.id(value).unwrap_or(FOREIGN));
-        self.sightings.saw_during(key, sent_ns..now_ns, ids());
+        let ids = values.iter().map(|value| written.id(value).unwrap_or(FOREIGN));
+        self.sightings.saw(key, sent_ns..now_ns, ids);
         let known = self.keys.entry(key).or_default();
         known.context.add_read(&context);
-        ids().for_each(|id| cover(&mut known.current, id, now_ns));
-        Some(ids().max())
+        known.read_ns = now_ns;
+        let ids = &self.sightings.values[self.sightings.values.len() - values.len()..];
+        for &id in ids {
+            cover(&mut known.current, id, now_ns);
+            known.confirm(self.namings.remove(&id), &mut self.sightings.replacements);
+        }
+        Some(ids.iter().copied().max())
     }
 
     /// Appends the payload of a put to `bytes`: the context of the key, and the value unless it deletes.
@@ -174,27 +172,64 @@ impl Contexts {
         bytes: &mut Vec<u8>,
     ) {
         let known = self.keys.entry(key).or_default();
+        let replacements = &mut self.sightings.replacements;
         // A write that is sent again may have been read already. It does not replace itself.
-        let covered = known.current.iter().map(|value| (value, !is_retry));
-        for (value, is_certain) in covered.chain(known.context.single_writes().map(|value| (value, false))) {
-            if value.id != id {
-                self.sightings
-                    .replaced_with_certainty(Replacement { replaced: value.id, by: id }, is_certain);
-            }
+        for value in known.current.iter().filter(|value| value.id != id) {
+            replacements.push(Replacement { replaced: value.id, by: id, is_certain: !is_retry });
+        }
+        let first = replacements.len();
+        for value in known.context.single_writes() {
+            replacements.push(Replacement { replaced: value.id, by: id, is_certain: false });
+        }
+        if is_retry {
+            // This copy may lack a dot that the first one has named.
+            self.namings.remove(&id);
+        } else if let Some(single_dots) = known.single_dots.as_mut().filter(|_| replacements.len() > first) {
+            let covered = single_dots.covered(known.context.covered());
+            self.namings.insert(id, Naming { places: first..replacements.len(), covered });
         }
         known.context.put(bytes, value);
     }
 
     /// A put that was first sent at `sent_ns` was acknowledged, with this number in its outcome.
     pub(crate) fn wrote(&mut self, key: u32, id: u64, sent_ns: u64, now_ns: u64, number: u64) {
-        let Known { context, current } = self.keys.entry(key).or_default();
+        let known = self.keys.entry(key).or_default();
+        known.confirm(self.namings.remove(&id), &mut self.sightings.replacements);
+        let Known { context, current, single_dots, .. } = known;
         current.retain(|value| value.since_ns >= sent_ns);
         context.forget_replaced(|value| value.since_ns < sent_ns);
         context.add_write(number, Current { id, since_ns: now_ns }, |value| cover(current, value.id, now_ns));
+        let Version { writer: node, count } = version_of(number);
+        if count > context.covered().get(node) {
+            single_dots.get_or_insert_default().add(Dot { node, count }, context.covered());
+        }
+    }
+
+    /// A put that was first sent at `sent_ns` was refused as full. Returns whether to read the key now. There is no need if a read has
+    /// renewed the context since then, or was begun to do so.
+    pub(crate) fn refused(&mut self, key: u32, id: u64, sent_ns: u64, now_ns: u64) -> bool {
+        self.namings.remove(&id);
+        let known = self.keys.entry(key).or_default();
+        let is_due = known.read_ns <= sent_ns;
+        if is_due {
+            known.read_ns = now_ns;
+        }
+        is_due
     }
 
     pub(crate) fn into_sightings(self) -> Sightings {
         self.sightings
+    }
+}
+
+impl Known {
+    /// A write has taken effect. The replacements of its single dots are certain if its replica had room for them.
+    fn confirm(&self, naming: Option<Naming>, replacements: &mut [Replacement]) {
+        if let (Some(Naming { places, covered }), Some(single_dots)) = (naming, &self.single_dots)
+            && single_dots.fit(covered)
+        {
+            replacements[places].iter_mut().for_each(|replacement| replacement.is_certain = true);
+        }
     }
 }
 
@@ -209,8 +244,8 @@ fn cover(current: &mut Vec<Current>, id: u64, now_ns: u64) {
 mod tests {
     use super::*;
     use crate::values::ValueSizes;
-    use qlab_causality::Dot;
     use qlab_causality::context::Put;
+    use qlab_causality::dotted::SIBLINGS_MAX;
     use qlab_kernel::NodeId;
 
     fn values() -> Values {
@@ -267,17 +302,64 @@ mod tests {
         assert_eq!(replacements(contexts), []);
     }
 
-    #[test]
-    fn only_what_the_vector_of_a_first_attempt_covers_is_certainly_replaced() {
+    /// The context covers write 7 with its vector, and write 8 with a single dot. Write 9 is sent.
+    fn after_a_gap() -> Contexts {
         let mut contexts = Contexts::default();
         contexts.wrote(1, 7, 10, 20, 1 << 16);
         contexts.wrote(1, 8, 10, 20, 3 << 16);
-        [false, true].into_iter().for_each(|is_retry| contexts.update(1, 9, is_retry, None, &mut Vec::new()));
-        let mut sightings = contexts.into_sightings();
-        sightings.append(&sightings.clone());
-        let certainty =
-            Vec::from_iter(sightings.with_certainty().map(|(it, is_certain)| (it.replaced, is_certain)));
-        assert_eq!(certainty, [(7, true), (8, false), (7, false), (8, false)].repeat(2));
+        covered(&mut contexts, 9);
+        contexts
+    }
+
+    fn certainly_replaced(contexts: &Contexts, by: u64) -> Vec<u64> {
+        let certain = contexts.sightings.replacements().iter().filter(|it| it.is_certain && it.by == by);
+        certain.map(|it| it.replaced).collect()
+    }
+
+    #[test]
+    fn a_single_dot_is_certainly_replaced_once_its_write_is_acknowledged_or_read() {
+        let (mut acknowledged, mut read) = (after_a_gap(), after_a_gap());
+        assert_eq!(certainly_replaced(&read, 9), [7]);
+        acknowledged.wrote(1, 9, 30, 40, 4 << 16);
+        read.found(1, 30, 40, &reading(4, &[9]), &values());
+        assert_eq!([acknowledged, read].map(|it| certainly_replaced(&it, 9)), [[7, 8]; 2]);
+    }
+
+    #[test]
+    fn of_a_write_that_was_sent_twice_only_the_first_vector_is_certain() {
+        let mut contexts = after_a_gap();
+        contexts.wrote(1, 6, 10, 35, 1 << 16 | 1);
+        contexts.update(1, 9, true, None, &mut Vec::new());
+        contexts.wrote(1, 9, 30, 40, 4 << 16);
+        assert_eq!(certainly_replaced(&contexts, 9), [7]);
+    }
+
+    #[test]
+    fn single_dots_are_uncertain_while_a_replica_may_have_no_room_for_them() {
+        for (others, certain) in [(SIBLINGS_MAX as u64 - 1, &[7, 8][..]), (SIBLINGS_MAX as u64, &[7])] {
+            let mut contexts = after_a_gap();
+            // Writes that name these may overtake write 9.
+            (10..10 + others).for_each(|id| contexts.wrote(1, id, 10, 35, id << 16));
+            contexts.wrote(1, 9, 30, 40, 4 << 16);
+            assert_eq!(certainly_replaced(&contexts, 9), certain);
+
+            // The vector closes the gap, so that there is room again.
+            contexts.wrote(1, 2, 10, 50, 2 << 16);
+            [5, 6, 7, 8, 9].into_iter().for_each(|count| contexts.wrote(1, 900 + count, 10, 50, count << 16));
+            contexts.wrote(1, 1000, 10, 50, 1000 << 16);
+            covered(&mut contexts, 1001);
+            contexts.wrote(1, 1001, 60, 70, 1001 << 16);
+            assert!(certainly_replaced(&contexts, 1001).contains(&1000));
+        }
+    }
+
+    #[test]
+    fn one_read_serves_all_refused_writes_that_were_sent_before_it() {
+        let mut contexts = Contexts::default();
+        assert_eq!([7, 8].map(|id| contexts.refused(1, id, 10, 20)), [true, false]);
+        assert!(contexts.refused(2, 9, 10, 20), "another key");
+        contexts.found(1, 20, 30, &reading(0, &[]), &values());
+        assert_eq!([25, 30].map(|sent_ns| contexts.refused(1, 10, sent_ns, 40)), [false, true]);
     }
 
     #[test]

@@ -88,10 +88,10 @@ impl Check for Converging {
         }
         let history = std::mem::take(&mut outcome.history);
         let found = check(&history, &self.facts(outcome));
-        if self.violating.is_none() && judge(found, &self.facts(outcome)).0.verdict == Verdict::Violated {
+        if self.violating.is_none() && judge(&found, &self.facts(outcome)).0.verdict == Verdict::Violated {
             self.violating = Some(judged(history));
         }
-        self.found.add(found);
+        self.found.add(&found);
         Ok(())
     }
 
@@ -101,7 +101,7 @@ impl Check for Converging {
         replicas: &mut dyn Replicas,
     ) -> anyhow::Result<Findings> {
         self.take_keys(outcome, replicas)?;
-        let (judgement, freshness) = judge(self.found, &self.facts(outcome));
+        let (judgement, freshness) = judge(&self.found, &self.facts(outcome));
         let history = self.violating;
         Ok(Findings { freshness, ..Judgement { history, ..judgement }.into() })
     }

@@ -173,8 +173,8 @@ pub fn eventual(history: &History, sightings: Option<&Sightings>) -> (eventual::
         for read in sightings.reads() {
             checked.read_during(read.key.into(), read.time_ns(), sightings.values(read).iter().copied());
         }
-        for (pair, is_certain) in sightings.with_certainty() {
-            if is_certain {
+        for pair in sightings.replacements() {
+            if pair.is_certain {
                 replacements.push((pair.replaced, pair.by));
             } else {
                 checked.may_replace(pair.replaced, pair.by);

@@ -86,8 +86,8 @@ pub fn pack_sightings(sightings: &Sightings) -> String {
         put(values.len() as u64, &mut bytes);
         values.iter().for_each(|value| last.read.put(*value, &mut bytes));
     }
-    for (replacement, is_certain) in sightings.with_certainty() {
-        bytes.push(is_certain.into());
+    for replacement in sightings.replacements() {
+        bytes.push(replacement.is_certain.into());
         last.written.put(replacement.by, &mut bytes);
         Series(replacement.by).put(replacement.replaced, &mut bytes);
     }
@@ -160,7 +160,7 @@ fn unpack_sightings(text: &str, keys: Share, clock: &Offsets, sightings: &mut Si
         let answered_ns = last.completed.get(rest)?;
         let values: Vec<u64> = (0..get(rest)?).map(|_| last.read.get(rest)).collect::<Option<_>>()?;
         if key % keys.of == keys.number {
-            sightings.saw_during(
+            sightings.saw(
                 key,
                 clock.here(sent_ns).earliest_ns..latest_ns(answered_ns, clock),
                 values.into_iter(),
@@ -169,8 +169,7 @@ fn unpack_sightings(text: &str, keys: Share, clock: &Offsets, sightings: &mut Si
     }
     while let Some(is_certain) = rest.split_off_first() {
         let by = last.written.get(rest)?;
-        sightings
-            .replaced_with_certainty(Replacement { replaced: Series(by).get(rest)?, by }, *is_certain != 0);
+        sightings.replaced(Replacement { replaced: Series(by).get(rest)?, by, is_certain: *is_certain != 0 });
     }
     Some(())
 }
@@ -376,9 +375,9 @@ mod tests {
     #[test]
     fn sightings_are_read_as_they_were_written() {
         let (clock, mut sightings) = (offsets(true), Sightings::default());
-        sightings.saw(7, clock.ahead_ns() + 5, [9, 3].into_iter());
-        sightings.saw(1, clock.ahead_ns() + 2, std::iter::empty());
-        sightings.replaced(3, 11);
+        sightings.saw(7, clock.ahead_ns() + 5..clock.ahead_ns() + 6, [9, 3].into_iter());
+        sightings.saw(1, clock.ahead_ns() + 2..clock.ahead_ns() + 6, std::iter::empty());
+        sightings.replaced(Replacement { replaced: 3, by: 11, is_certain: true });
         let packed = Packed { sightings: Some(pack_sightings(&sightings)), ..Packed::default() };
         let read = Histories(vec![(packed, &clock)]).sightings(Share::WHOLE).unwrap().unwrap();
         let reads = Vec::from_iter(read.reads().iter().map(|it| (it.key, it.sent_ns, read.values(it))));
@@ -392,11 +391,11 @@ mod tests {
     fn sightings_keep_the_times_of_answers_and_the_certainty_of_replacements() {
         let (mut sent, mut arrived) = (Sightings::default(), Sightings::default());
         let [sent_ns, answered_ns] = [6_000_000_000, 7_000_000_000];
-        sent.saw_during(1, there(sent_ns)..there(answered_ns), [4, 5].into_iter());
-        sent.replaced_with_certainty(Replacement { replaced: 4, by: 6 }, true);
-        sent.replaced_with_certainty(Replacement { replaced: 5, by: 6 }, false);
+        sent.saw(1, there(sent_ns)..there(answered_ns), [4, 5].into_iter());
+        sent.replaced(Replacement { replaced: 4, by: 6, is_certain: true });
+        sent.replaced(Replacement { replaced: 5, by: 6, is_certain: false });
         unpack_sightings(&pack_sightings(&sent), Share::WHOLE, &offsets(false), &mut arrived).unwrap();
-        assert!(arrived.with_certainty().eq(sent.with_certainty()));
+        assert_eq!(arrived.replacements(), sent.replacements());
         let answered_ns = offsets(false).here(there(answered_ns)).latest_ns;
         assert_eq!(arrived.reads()[0].time_ns().end, answered_ns);
     }

@@ -127,9 +127,28 @@ impl Driver {
             self.results.track(&op, outcome.number, now_ns);
         }
         self.tally_write(&op, end);
-        self.results.counters.full += u64::from(end == End::Failed && outcome.status == kv::FULL);
         self.results.answered(&op, op.value, end, now_ns);
-        self.ended(number);
+        if outcome.status == kv::FULL {
+            self.refused_as_full(number, &op, now_ns);
+        } else {
+            self.ended(number);
+        }
+    }
+
+    /// Siblings that the client does not know may fill a key, such as those of writes whose answers were lost. So the client reads the key
+    /// from the replica that has refused the write, and its next write replaces them. The write has failed, but it keeps its place in a closed
+    /// loop until the read ends.
+    fn refused_as_full(&mut self, number: usize, op: &Op, now_ns: u64) {
+        self.results.counters.full += 1;
+        let contexts = self.command_builder.contexts.as_mut();
+        let needs_read =
+            contexts.is_some_and(|contexts| contexts.refused(op.key, op.value, op.sent_ns, now_ns));
+        if !needs_read || self.is_sweeping() {
+            return self.ended(number);
+        }
+        self.results.counters.rereads += 1;
+        let process = self.results.processes.take();
+        self.enqueue(number, Op { kind: Kind::Get, deletes: false, sent_ns: 0, process, ..*op });
     }
 
     fn tally_write(&mut self, op: &Op, end: End) {
@@ -185,7 +204,7 @@ impl Driver {
             _ => return self.wrongly_answered(number, &op, now_ns),
         };
         self.results.counters.foreign += u64::from(read == FOREIGN);
-        if !self.is_sweeping() {
+        if !self.is_sweeping() && !op.is_rereading() {
             self.auditor.tally.passed(Check::Read);
         }
         if op.class == Class::ReadModifyWrite && read != FOREIGN {

@@ -19,6 +19,8 @@ pub struct Counters {
     pub errors: u64,
     /// Errors because a store was full.
     pub full: u64,
+    /// Reads that followed such errors, for the context of the key. They are commands, but no operations of the load.
+    pub rereads: u64,
     /// Operations given up: outcome unknown.
     pub unknown: u64,
     /// Arrivals due and never sent.
@@ -60,6 +62,7 @@ impl Counters {
             completed,
             errors,
             full,
+            rereads,
             unknown,
             unsent,
             timeouts,
@@ -79,6 +82,7 @@ impl Counters {
         self.completed += completed;
         self.errors += errors;
         self.full += full;
+        self.rereads += rereads;
         self.unknown += unknown;
         self.unsent += unsent;
         self.timeouts += timeouts;

@@ -41,6 +41,13 @@ pub(crate) struct Op {
     pub(crate) deletes: bool,
 }
 
+impl Op {
+    /// Whether it is a write that was refused and counted, and whose client now reads the key. That read is not measured.
+    pub(crate) fn is_rereading(&self) -> bool {
+        (self.class, self.kind) == (Class::Write, Kind::Get)
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     /// Never sent.

@@ -44,12 +44,14 @@ impl Results {
     pub(crate) fn answered(&mut self, op: &Op, value: u64, end: End, now_ns: u64) {
         self.enter(op, value, end, now_ns);
         self.processes.give_back(op.process);
-        self.count(op, end, now_ns);
+        if !op.is_rereading() {
+            self.count(op, end, now_ns);
+        }
     }
 
     /// An answer to the operation's present command has arrived. Operations of several commands are not traced.
     pub(crate) fn trace(&mut self, command: CommandId, op: &Op, now_ns: u64) {
-        if matches!(op.class, Class::Read | Class::Write) {
+        if matches!(op.class, Class::Read | Class::Write) && !op.is_rereading() {
             self.trace.answered(command, times(op, now_ns), op.attempt_ns);
         }
     }
@@ -113,6 +115,9 @@ impl Results {
         if op.class != Class::Lock {
             self.enter(op, value, End::Unknown, NEVER);
         }
+        if op.is_rereading() {
+            return;
+        }
         self.counters.unknown += 1;
         self.recorder.unknown(op.class, times(op, now_ns));
     }
@@ -120,6 +125,9 @@ impl Results {
     /// The operation's present command was never sent and never will be.
     pub(crate) fn never_sent(&mut self, op: &Op, now_ns: u64) {
         self.processes.give_back(op.process);
+        if op.is_rereading() {
+            return;
+        }
         if op.started_ns == 0 || matches!(op.class, Class::Read | Class::Write) {
             self.unsent(op.class, op.intended_ns, now_ns);
         } else {

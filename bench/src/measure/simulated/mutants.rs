@@ -32,3 +32,16 @@ fn a_set_or_counter_that_drops_an_add_is_violated() {
         assert_eq!(verdicts, [Verdict::Violated, Verdict::Converged], "{workload}");
     }
 }
+
+#[test]
+#[ignore = "a mutant is active in the whole process, so this test must run alone"]
+fn a_dynamo_that_ignores_single_dots_is_violated() {
+    // A coordinator that is not a home skips counters, so a client without reads needs single dots.
+    let cell = "system = 'dynamo'\ndynamo.copies = 2\nkeys = 100\nload = 'open:2000'";
+    let [wrong, right] = [Some("causal context: single dots are ignored"), None].map(|mutant| {
+        activate(mutant);
+        simulate_with_any_verdict("0s", FAST, 1, "2s", cell).measured.judgement
+    });
+    assert_eq!([wrong.verdict, right.verdict], [Verdict::Violated, Verdict::Converged]);
+    assert!(wrong.explanation.contains("beside a write that had replaced them"), "{}", wrong.explanation);
+}

@@ -1,11 +1,9 @@
 //! The verdict on an eventually consistent store, and the freshness of its reads.
 //!
-//! `converged` needs all of these: the replicas were compared and are equal, no value was read that no client wrote to that key, no
-//! acknowledged write was lost except to one that may follow it, and no replaced value stayed.
+//! `converged` needs replicas that were compared and are equal, and a history that keeps the rules of [`qlab_checker::eventual`].
 //! A store that promises fresh reads must also have no stale one.
-//! [`qlab_checker::eventual`] checks the history.
 
-use qlab_checker::eventual::{Cases, Conflicts, Details, Findings, Staleness};
+use qlab_checker::eventual::{Anomaly, Cases, Conflicts, Details, Staleness};
 use qlab_loadgen::history::History;
 use qlab_loadgen::sightings::Sightings;
 use qlab_loadgen::window::Window;
@@ -32,7 +30,7 @@ pub(super) struct Facts<'a> {
 }
 
 /// What the checker has found in the operations on some keys.
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 pub(super) struct Found {
     operations: u64,
     details: Details,
@@ -40,46 +38,22 @@ pub(super) struct Found {
 
 impl Found {
     /// Adds what was found at other keys.
-    pub(super) fn add(&mut self, other: Self) {
-        let Details { findings: own, in_window, returned, unjudged_keys, .. } = &mut self.details;
-        let others = other.details.findings;
+    pub(super) fn add(&mut self, other: &Self) {
         self.operations += other.operations;
-        own.unread_keys += others.unread_keys;
-        *unjudged_keys += other.details.unjudged_keys;
-        for (own, others) in [
-            (&mut own.unwritten, others.unwritten),
-            (&mut own.lost, others.lost),
-            (returned, other.details.returned),
-        ] {
-            *own = Cases { count: own.count + others.count, first: own.first.or(others.first) };
-        }
-        for (own, others) in [(&mut own.staleness, others.staleness), (in_window, other.details.in_window)] {
-            *own = Staleness {
-                reads: own.reads + others.reads,
-                values: own.values + others.values,
-                stale: own.stale + others.stale,
-                missed: own.missed + others.missed,
-                by_age: std::array::from_fn(|age| {
-                    (own.by_age[age].0 + others.by_age[age].0, own.by_age[age].1 + others.by_age[age].1)
-                }),
-            };
-        }
+        self.details.merge(&other.details);
     }
 }
 
 /// Judges what was found.
-pub(super) fn judge(found: Found, facts: &Facts<'_>) -> (Judgement, Freshness) {
-    let Found { operations, details: Details { findings, in_window, returned, unjudged_keys, .. } } = found;
-    let Findings { unwritten, lost, unread_keys, staleness } = findings;
-    let example =
-        |cases: Cases| cases.first.map(|(key, _)| format!("such as at key {key}")).unwrap_or_default();
-    let mut judgement = Judgement::of(Verdict::Converged, operations);
-    if unwritten.count > 0 {
-        judgement.violate(&format!(
-            "{} values were read that no client wrote to their key, {}",
-            unwritten.count,
-            example(unwritten)
-        ));
+pub(super) fn judge(found: &Found, facts: &Facts<'_>) -> (Judgement, Freshness) {
+    let Details { ref anomalies, unread_keys, unjudged_keys, staleness, in_window } = found.details;
+    let mut judgement = Judgement::of(Verdict::Converged, found.operations);
+    // Until the replicas are equal, a write that the last reads lack may still arrive. The caller says if these reads are missing.
+    let is_final = matches!(facts.comparison, Comparison::Equal { .. }) && facts.has_last_reads;
+    for (anomaly, cases) in anomalies {
+        if is_final || !matches!(anomaly, Anomaly::Lost | Anomaly::Returned) {
+            judgement.violate(&describe(*anomaly, *cases));
+        }
     }
     if facts.eventual.reads_see_writes && staleness.stale > 0 {
         judgement.violate(&format!("{} reads missed a write that was acknowledged before", staleness.stale));
@@ -91,25 +65,8 @@ pub(super) fn judge(found: Found, facts: &Facts<'_>) -> (Judgement, Freshness) {
     }
     match facts.comparison {
         Comparison::Stuck(difference) => judgement.violate(difference),
-        // A write that the last reads lack may still arrive.
         Comparison::Unknown(why) => judgement.mark_incomplete(why),
-        // The caller says that reads are missing.
-        Comparison::Equal { .. } if !facts.has_last_reads => {}
-        Comparison::Equal { .. } if lost.count > 0 => {
-            judgement.violate(&format!(
-                "{} updates were acknowledged and then lost, {}",
-                lost.count,
-                example(lost)
-            ));
-        }
-        Comparison::Equal { .. } if returned.count > 0 => {
-            judgement.violate(&format!(
-                "{} values were still there although an acknowledged write had replaced them, {}",
-                returned.count,
-                example(returned)
-            ));
-        }
-        Comparison::Equal { .. } if unread_keys > 0 => {
+        Comparison::Equal { .. } if is_final && unread_keys > 0 => {
             judgement.mark_incomplete(&format!("{unread_keys} keys were not read after their last write"));
         }
         Comparison::Equal { .. } => {}
@@ -117,6 +74,20 @@ pub(super) fn judge(found: Found, facts: &Facts<'_>) -> (Judgement, Freshness) {
     // The busiest keys would be missing from the shares.
     let in_window = if unjudged_keys > 0 { Staleness::default() } else { in_window };
     (judgement, freshness(&in_window, &staleness, facts.eventual.promise))
+}
+
+fn describe(anomaly: Anomaly, Cases { count, first }: Cases) -> String {
+    let cause = match anomaly {
+        Anomaly::Unwritten => "values were read that no client wrote to their key",
+        Anomaly::Future => "values were read before their writes were sent",
+        Anomaly::Repeated => "values were found twice in one read",
+        Anomaly::SeveralWinners => "values were read beside another one although the last writer wins",
+        Anomaly::BesideReplacement => "values were read beside a write that had replaced them",
+        Anomaly::Lost => "updates were acknowledged and then lost",
+        Anomaly::Returned => "values were still there although a write had replaced them",
+    };
+    let example = first.map(|(key, _)| format!(", such as at key {key}")).unwrap_or_default();
+    format!("{count} {cause}{example}")
 }
 
 pub(super) fn check(history: &History, facts: &Facts<'_>) -> Found {
@@ -154,6 +125,7 @@ fn freshness(in_window: &Staleness, overall: &Staleness, promise: &str) -> Fresh
 mod tests {
     use crate::plan::System;
     use qlab_loadgen::history::{ABSENT, End, FOREIGN, Kind, NEVER, Operation};
+    use qlab_loadgen::sightings::Replacement;
 
     use super::*;
 
@@ -168,7 +140,7 @@ mod tests {
         Operation { kind: Kind::Get, ..put(value, sent_ns, End::Ok) }
     }
 
-    /// The verdict on a store of three replicas. Dynamo's reads are repeated as sightings.
+    /// The verdict on a store of three replicas. Dynamo's reads are repeated as sightings, those of the same time as one.
     fn verdict(
         store: (&str, &str),
         operations: &[Operation],
@@ -189,23 +161,21 @@ mod tests {
         let eventual =
             &(system.entry().unwrap().configure)(&store.1.parse().unwrap(), 3).unwrap().eventual.unwrap();
         let (mut history, mut sightings) = (History::default(), Sightings::default());
-        for operation in operations {
-            history.push(*operation);
-            if operation.kind == Kind::Get {
-                sightings.saw(
-                    7,
-                    operation.sent_ns,
-                    Some(operation.value).into_iter().filter(|id| *id != ABSENT),
-                );
-            }
+        operations.iter().for_each(|operation| history.push(*operation));
+        let gets = Vec::from_iter(operations.iter().filter(|operation| operation.kind == Kind::Get));
+        for read in gets.chunk_by(|a, b| a.sent_ns == b.sent_ns) {
+            let values = read.iter().map(|get| get.value).filter(|id| *id != ABSENT);
+            sightings.saw(7, read[0].sent_ns..read[0].completed_ns, values);
         }
-        replaced.iter().for_each(|(replaced, by)| sightings.replaced(*replaced, *by));
+        for &(replaced, by) in replaced {
+            sightings.replaced(Replacement { replaced, by, is_certain: true });
+        }
         let sightings = (store.0 == "dynamo").then_some(&sightings);
         let facts = Facts { eventual, sightings, skew_ns: 0, comparison, has_last_reads: true, window };
         // Other keys, which have no operations, change nothing.
         let mut found = Found::default();
-        [check(&history, &facts), Found::default()].into_iter().for_each(|part| found.add(part));
-        judge(found, &facts)
+        [check(&history, &facts), Found::default()].iter().for_each(|part| found.add(part));
+        judge(&found, &facts)
     }
 
     const STORES: [(&str, &str); 3] =
@@ -234,6 +204,25 @@ mod tests {
                 [Verdict::Unknown; 2]
             );
             assert_eq!(after(&[get(1, 7)], &EQUAL), Verdict::Unknown, "the key was not read in the end");
+        }
+    }
+
+    #[test]
+    fn an_impossible_read_is_named_even_if_the_replicas_were_not_seen_to_be_equal() {
+        let [gossip, siblings, last_writer] = STORES;
+        for (store, wrong, cause) in [
+            (gossip, &[get(2, 1)][..], "before their writes were sent"),
+            (siblings, &[get(2, 1)], "before their writes were sent"),
+            (siblings, &[get(1, 20), get(1, 20)], "twice in one read"),
+            (siblings, &[get(1, 20), get(2, 20)], "beside a write that had replaced them"),
+            (last_writer, &[get(1, 20), get(2, 20)], "although the last writer wins"),
+        ] {
+            let history = [&[put(1, 0, End::Ok), put(2, 10, End::Unknown)], wrong, &[get(2, 30)]].concat();
+            for comparison in [EQUAL, Comparison::Unknown(String::new())] {
+                let (judgement, _) = judged(store, &history, &[(1, 2)], &comparison, Window::NONE);
+                assert_eq!(judgement.verdict, Verdict::Violated, "{store:?}: {cause}");
+                assert!(judgement.explanation.contains(cause), "{store:?}: {}", judgement.explanation);
+            }
         }
     }
 

@@ -22,7 +22,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use qlab_kernel::eventual::Version;
-use qlab_kernel::{NodeId, Reader, Wire, WireError};
+use qlab_kernel::{NodeId, Reader, Wire, WireError, mutant};
 
 use crate::dotted::Context;
 use crate::{Dot, VectorClock, varint};
@@ -60,6 +60,7 @@ impl Put {
                 dots.push(Dot::take(&mut reader)?);
             }
         }
+        mutant!("causal context: single dots are ignored", dots = Vec::new());
         let value = (kind & HAS_VALUE != 0).then(|| reader.take_rest());
         reader.finish()?;
         Ok(Self { context: Context::new(vector, dots), value })

@@ -153,6 +153,8 @@ impl<V> Siblings<V> {
         self.values.retain(|(dot, _)| !seen.covers(*dot));
         self.context.merge(&seen.vector);
         let dot = self.add(node, value);
+        // Dots that the vector covers now take no room.
+        self.update_ahead(&[]);
         let unknown = seen.dots.iter().copied().filter(|dot| !self.knows(*dot));
         self.update_ahead(&Vec::from_iter(unknown.take(SIBLINGS_MAX.saturating_sub(self.ahead.len()))));
         Ok(dot)
@@ -421,6 +423,17 @@ mod tests {
         at_b.write(B, state.context(), 7).unwrap();
         state.join(&at_b);
         assert_eq!((values(&state), state.ahead()), (vec![7], &[][..]));
+    }
+
+    #[test]
+    fn a_write_has_room_for_its_single_dots_if_its_vector_covers_the_remembered_ones() {
+        let (mut state, mut vector) = (Siblings::default(), VectorClock::new());
+        let dots = (2..).take(SIBLINGS_MAX).map(|count| Dot { node: B, count });
+        state.replace(A, &Context::new(vector.clone(), dots), 1).unwrap();
+        vector.raise(B, 1000);
+        let single = Dot { node: B, count: 1002 };
+        state.replace(A, &Context::new(vector, [single]), 2).unwrap();
+        assert_eq!(state.ahead(), [single]);
     }
 
     #[test]

@@ -1,10 +1,17 @@
 //! Checks the history of an eventually consistent store, and measures how stale its reads were.
 //!
-//! The caller waits until the replicas are equal, and then reads every key once more. The history is correct if
+//! The caller waits until the replicas are equal, and then reads every key once more. The history is correct if every read
 //!
-//! 1. every value that a read found was written to that key,
-//! 2. the last read of each key *reflects* every acknowledged write of that key: it found the write, or one that may follow it, and
-//! 3. it finds no value that an acknowledged write has replaced.
+//! 1. finds only values that were sent to its key before its answer,
+//! 2. finds no value twice,
+//! 3. finds at most one value if the last writer wins, and otherwise no value beside the write that replaced it;
+//!
+//! and if the last read of each key
+//!
+//! 4. *reflects* every acknowledged write of that key: it found the write, or one that may follow it, and
+//! 5. finds no value that an acknowledged write or another of its values has replaced, directly or through other writes.
+//!
+//! Rules 4 and 5 do not hold for earlier reads. Their replica may lack a write, and so keep what only that write has replaced.
 //!
 //! [`Conflicts`] says which writes may follow another. A read is stale if it does not reflect a write that was acknowledged before
 //! the read was sent. Values must be unique.
@@ -13,7 +20,7 @@ mod last_writer;
 mod ranges;
 mod siblings;
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
 
 use rayon::prelude::*;
@@ -97,9 +104,9 @@ struct Lag {
 /// The result of a check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
-    /// Values that were read from a key to which no client wrote them.
+    /// Values of reads that no write accounts for: rules 1 and 2.
     pub unwritten: Cases,
-    /// Acknowledged writes that the last read of their key does not reflect, and replaced values that it finds.
+    /// Writes without their effect, which is to stay until they are replaced, and to replace others: rules 3 to 5.
     pub lost: Cases,
     /// Keys with a write that was acknowledged after their last read, or with too many concurrent writes to judge
     /// their reads. Nothing is known about them.
@@ -108,19 +115,55 @@ pub struct Findings {
     pub staleness: Staleness,
 }
 
+/// A way to break a rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Anomaly {
+    /// Rule 1: no client wrote the value to this key.
+    Unwritten,
+    /// Rule 1: the read was answered before the write of the value was sent.
+    Future,
+    /// Rule 2: a further copy of a value.
+    Repeated,
+    /// Rule 3: a further value, although the last writer wins.
+    SeveralWinners,
+    /// Rule 3: the same read finds a write that replaced the value.
+    BesideReplacement,
+    /// Rule 4: the last read does not reflect the write.
+    Lost,
+    /// Rule 5: the last read finds a replaced value. One that breaks rule 3 is counted there.
+    Returned,
+}
+
 /// The result of a check, with the kinds apart that [`Findings`] counts together.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Details {
-    /// Without `returned` and `unjudged_keys`.
-    pub findings: Findings,
-    /// The reads that were sent in a window. The last reads would lower every share of stale ones.
-    pub in_window: Staleness,
-    /// Values of last reads that an acknowledged write had replaced.
-    pub returned: Cases,
+    /// The anomalies that occurred.
+    pub anomalies: BTreeMap<Anomaly, Cases>,
+    /// Keys with a write that was acknowledged after their last read.
+    pub unread_keys: u64,
     /// Keys whose reads are left out of the staleness, because judging them would take too much memory.
     pub unjudged_keys: u64,
+    /// How stale all reads were.
+    pub staleness: Staleness,
+    /// The same for the reads that were sent in a window. The last reads would lower every share of stale ones.
+    pub in_window: Staleness,
+}
+
+impl Details {
+    /// Adds the result for other keys.
+    pub fn merge(&mut self, other: &Self) {
+        for (anomaly, cases) in &other.anomalies {
+            self.anomalies.entry(*anomaly).or_default().merge(*cases);
+        }
+        self.unread_keys += other.unread_keys;
+        self.unjudged_keys += other.unjudged_keys;
+        self.staleness.merge(&other.staleness);
+        self.in_window.merge(&other.in_window);
+    }
+
+    fn add(&mut self, anomaly: Anomaly, key: u64, value: u64) {
+        self.anomalies.entry(anomaly).or_default().merge(Cases { count: 1, first: Some((key, value)) });
+    }
 }
 
 /// How often something happened.
@@ -158,6 +201,17 @@ impl Staleness {
         self.values += read.count as u64;
         self.missed += missed;
     }
+
+    fn merge(&mut self, other: &Self) {
+        self.reads += other.reads;
+        self.values += other.values;
+        self.stale += other.stale;
+        self.missed += other.missed;
+        for ((reads, stale), (other_reads, other_stale)) in self.by_age.iter_mut().zip(other.by_age) {
+            *reads += other_reads;
+            *stale += other_stale;
+        }
+    }
 }
 
 impl History {
@@ -171,8 +225,7 @@ impl History {
         self.read_during(key, sent_ns..NEVER_NS, values);
     }
 
-    /// The same with the time of its answer. No deletion that was sent later explains what it lacks.
-    #[doc(hidden)]
+    /// The same with the time of its answer. No write that was sent later explains what it finds or lacks.
     pub fn read_during(&mut self, key: u64, time_ns: Range<u64>, values: impl IntoIterator<Item = u64>) {
         let (first, Range { start: sent_ns, end: answered_ns }) = (self.found.len(), time_ns);
         self.found.extend(values);
@@ -195,16 +248,22 @@ impl History {
     /// Checks the history, key by key.
     #[must_use]
     pub fn check(self, conflicts: &Conflicts) -> Findings {
-        let Details { mut findings, returned, unjudged_keys, .. } =
+        let Details { anomalies, unread_keys, unjudged_keys, staleness, .. } =
             self.check_with_window(conflicts, &(0..0));
-        findings.lost.count += returned.count;
-        findings.lost.first = findings.lost.first.into_iter().chain(returned.first).min();
-        findings.unread_keys += unjudged_keys;
+        let mut findings =
+            Findings { unread_keys: unread_keys + unjudged_keys, staleness, ..Findings::default() };
+        for (anomaly, cases) in anomalies {
+            match anomaly {
+                Anomaly::Unwritten | Anomaly::Future | Anomaly::Repeated => findings.unwritten.merge(cases),
+                Anomaly::SeveralWinners | Anomaly::BesideReplacement | Anomaly::Lost | Anomaly::Returned => {
+                    findings.lost.merge(cases);
+                }
+            }
+        }
         findings
     }
 
     /// The same in more detail.
-    #[doc(hidden)]
     #[must_use]
     pub fn check_with_window(mut self, conflicts: &Conflicts, window_ns: &Range<u64>) -> Details {
         self.writes.par_sort_unstable_by_key(|write| (write.key, write.acknowledged_ns));
@@ -275,33 +334,78 @@ impl<'a> Key<'a> {
     }
 
     fn check(&self, order: &Order, window_ns: &Range<u64>, details: &mut Details) {
-        for read in self.reads {
-            let unwritten = read.values(self.found).iter().filter(|value| self.number_of(**value).is_none());
-            unwritten.for_each(|value| details.findings.unwritten.add(read.key, *value));
-        }
-        let Some(&Write { key, acknowledged_ns, .. }) = self.acknowledged().last() else { return };
-        let last_read = self.reads.last().filter(|read| read.sent_ns >= acknowledged_ns);
-        details.findings.unread_keys += u64::from(last_read.is_none());
         match order {
-            Order::Time { skew_ns } => {
-                let mut last_writer = LastWriter::new(self, *skew_ns);
-                if let Some(read) = last_read {
-                    last_writer.lost(read).for_each(|write| details.findings.lost.add(key, write.value));
-                }
-                self.add_lags(window_ns, details, |before, read| last_writer.missed(before, read));
+            Order::Time { skew_ns } => self.check_last_writer(*skew_ns, window_ns, details),
+            Order::Replacements(replacements) => self.check_siblings(replacements, window_ns, details),
+        }
+        details.unread_keys += u64::from(self.acknowledged > 0 && self.last_read().is_none());
+    }
+
+    /// `None` if a write was acknowledged after it was sent.
+    fn last_read(&self) -> Option<&'a Read> {
+        let written_ns = self.acknowledged().last().map_or(0, |write| write.acknowledged_ns);
+        self.reads.last().filter(|read| read.sent_ns >= written_ns)
+    }
+
+    fn check_last_writer(&self, skew_ns: u64, window_ns: &Range<u64>, details: &mut Details) {
+        let mut found = Vec::new();
+        for read in self.reads {
+            self.check_values(read, &mut found, details);
+            for write in found.iter().skip(1) {
+                details.add(Anomaly::SeveralWinners, read.key, self.writes[*write].value);
             }
-            Order::Replacements(replacements) => {
-                let mut siblings = Siblings::new(self, replacements);
-                if let Some(read) = last_read {
-                    siblings.lost(read).for_each(|write| details.findings.lost.add(key, write.value));
-                    siblings.returned(read, NEVER_NS).for_each(|value| details.returned.add(key, value));
-                }
-                match siblings.followed() {
-                    Some(followed) => self.add_lags(window_ns, details, |before, read| {
-                        siblings.missed(&followed, before, read)
-                    }),
-                    None => details.unjudged_keys += 1,
-                }
+        }
+        let mut last_writer = LastWriter::new(self, skew_ns);
+        if let Some(read) = self.last_read() {
+            last_writer.lost(read).for_each(|write| details.add(Anomaly::Lost, read.key, write.value));
+        }
+        self.add_lags(window_ns, details, |before, read| last_writer.missed(before, read));
+    }
+
+    fn check_siblings(&self, replacements: &Replacements, window_ns: &Range<u64>, details: &mut Details) {
+        let mut siblings = Siblings::new(self, replacements);
+        let (mut found, mut beside) = (Vec::new(), Vec::new());
+        for read in self.reads {
+            self.check_values(read, &mut found, details);
+            beside = siblings.beside_replacement(&found);
+            for write in &beside {
+                details.add(Anomaly::BesideReplacement, read.key, self.writes[*write].value);
+            }
+        }
+        if let Some(read) = self.last_read() {
+            siblings.lost(read).for_each(|write| details.add(Anomaly::Lost, read.key, write.value));
+            for write in siblings.returned(&found).filter(|write| beside.binary_search(write).is_err()) {
+                details.add(Anomaly::Returned, read.key, self.writes[write].value);
+            }
+        }
+        if self.acknowledged == 0 {
+            return;
+        }
+        match siblings.followed() {
+            Some(followed) => {
+                self.add_lags(window_ns, details, |before, read| siblings.missed(&followed, before, read));
+            }
+            None => details.unjudged_keys += 1,
+        }
+    }
+
+    /// Checks rules 1 and 2. Afterwards `found` has the numbers of the read's writes, ascending, and each once.
+    fn check_values(&self, read: &Read, found: &mut Vec<usize>, details: &mut Details) {
+        found.clear();
+        for &value in read.values(self.found) {
+            match self.number_of(value) {
+                Some(write) => found.push(write),
+                None => details.add(Anomaly::Unwritten, read.key, value),
+            }
+        }
+        found.sort_unstable();
+        for pair in found.windows(2).filter(|pair| pair[0] == pair[1]) {
+            details.add(Anomaly::Repeated, read.key, self.writes[pair[0]].value);
+        }
+        found.dedup();
+        for write in found.iter().map(|write| &self.writes[*write]) {
+            if read.answered_ns < write.sent_ns {
+                details.add(Anomaly::Future, read.key, write.value);
             }
         }
     }
@@ -318,7 +422,7 @@ impl<'a> Key<'a> {
             let Some(last) = self.writes[..before].last() else { continue };
             let missed = missed(before, read) as u64;
             let lag = Lag { age_ns: read.sent_ns - last.acknowledged_ns, missed };
-            details.findings.staleness.add(read, lag);
+            details.staleness.add(read, lag);
             if window_ns.contains(&read.sent_ns) {
                 details.in_window.add(read, lag);
             }
@@ -334,8 +438,8 @@ impl Write {
 }
 
 impl Cases {
-    fn add(&mut self, key: u64, value: u64) {
-        self.count += 1;
-        self.first.get_or_insert((key, value));
+    fn merge(&mut self, other: Self) {
+        self.count += other.count;
+        self.first = self.first.into_iter().chain(other.first).min();
     }
 }

@@ -57,8 +57,12 @@ pub(super) struct Siblings<'a> {
     /// The writes that each one replaced: its part of `edges` ends at its entry of `ends`.
     edges: Vec<usize>,
     ends: Vec<usize>,
+    /// The certain replacements come first in that part, ascending, and end here.
+    certain_ends: Vec<usize>,
     /// When each was first known to be replaced.
     replaced_ns: Vec<u64>,
+    /// When the first write was sent that certainly replaces each.
+    named_ns: Vec<u64>,
     parts: Vec<Range<usize>>,
 }
 
@@ -73,8 +77,9 @@ impl<'a> Siblings<'a> {
     pub(super) fn new(key: &'a Key<'a>, replacements: &'a Replacements) -> Self {
         let has_no_id = |number: &usize| key.writes[*number].value == ABSENT;
         let first_without_id = key.deletions.iter().copied().find(has_no_id);
-        let (mut edges, mut ends) = (Vec::new(), Vec::new());
+        let (mut edges, mut ends, mut certain_ends) = (Vec::new(), Vec::new(), Vec::new());
         let mut replaced_ns = vec![NEVER_NS; key.writes.len()];
+        let mut named_ns = replaced_ns.clone();
         for (number, write) in key.writes.iter().enumerate() {
             let (first_edge, mut certain_ns) = (edges.len(), write.acknowledged_ns);
             edges.extend(replacements.certain.replaced_by(write.value).filter_map(|it| key.number_of(it)));
@@ -86,15 +91,26 @@ impl<'a> Siblings<'a> {
             }
             for earlier in &edges[first_edge..] {
                 replaced_ns[*earlier] = certain_ns.min(replaced_ns[*earlier]);
+                named_ns[*earlier] = write.sent_ns.min(named_ns[*earlier]);
             }
+            edges[first_edge..].sort_unstable();
+            certain_ends.push(edges.len());
             edges.extend(replacements.possible.replaced_by(write.value).filter_map(|it| key.number_of(it)));
             ends.push(edges.len());
         }
-        Self { key, edges, ends, replaced_ns, parts: Vec::new() }
+        Self { key, edges, ends, certain_ends, replaced_ns, named_ns, parts: Vec::new() }
     }
 
     fn replaced_by(&self, write: usize) -> &[usize] {
-        &self.edges[write.checked_sub(1).map_or(0, |before| self.ends[before])..self.ends[write]]
+        &self.edges[self.first_edge(write)..self.ends[write]]
+    }
+
+    fn certainly_replaced_by(&self, write: usize) -> &[usize] {
+        &self.edges[self.first_edge(write)..self.certain_ends[write]]
+    }
+
+    fn first_edge(&self, write: usize) -> usize {
+        write.checked_sub(1).map_or(0, |before| self.ends[before])
     }
 
     fn found_by(&self, read: &Read) -> impl Iterator<Item = usize> + use<'a> {
@@ -115,10 +131,41 @@ impl<'a> Siblings<'a> {
         self.key.acknowledged().iter().zip(is_followed).filter(|(_, is_followed)| !is_followed).map(|it| it.0)
     }
 
-    /// The values of a read that were certainly replaced before this time.
-    pub(super) fn returned(&self, read: &Read, time_ns: u64) -> impl Iterator<Item = u64> {
-        let returned = self.found_by(read).filter(move |write| self.replaced_ns[*write] < time_ns);
-        returned.map(|write| self.key.writes[write].value)
+    /// The writes among `found` that another one of them certainly replaced. Both lists are ascending.
+    ///
+    /// A write replaces what an earlier write of its client replaced, with few exceptions. So a correct read rarely has a value whose
+    /// first replacement was sent before the last of its writes, and only such a value is searched for.
+    pub(super) fn beside_replacement(&self, found: &[usize]) -> Vec<usize> {
+        let last_sent_ns = found.iter().map(|write| self.key.writes[*write].sent_ns).max().unwrap_or(0);
+        let is_replaced = |earlier: &usize| {
+            self.named_ns[*earlier] <= last_sent_ns
+                && found.iter().any(|later| self.certainly_replaced_by(*later).binary_search(earlier).is_ok())
+        };
+        found.iter().copied().filter(is_replaced).collect()
+    }
+
+    /// The writes of a last read that an acknowledged write or another one of `found` has certainly replaced, directly or through
+    /// other writes. A client knew each of those, so they have taken effect even if their outcomes are unknown.
+    pub(super) fn returned(&self, found: &[usize]) -> impl Iterator<Item = usize> {
+        let writes = self.key.writes;
+        let acknowledged = (0..self.key.acknowledged).filter(|write| writes[*write].value != ABSENT);
+        let mut next = Vec::from_iter(acknowledged.chain(found.iter().copied()).map(|write| (write, write)));
+        // For each write, up to two of those that lead to it. In a cycle, one of them may be the write itself.
+        let mut origins = vec![[None; 2]; writes.len()];
+        while let Some((write, origin)) = next.pop() {
+            for &earlier in self.certainly_replaced_by(write) {
+                if !origins[earlier].contains(&Some(origin))
+                    && let Some(free) = origins[earlier].iter_mut().find(|place| place.is_none())
+                {
+                    *free = Some(origin);
+                    next.push((earlier, origin));
+                }
+            }
+        }
+        found.iter().copied().filter(move |write| {
+            self.replaced_ns[*write] != NEVER_NS
+                || origins[*write].iter().flatten().any(|origin| origin != write)
+        })
     }
 
     /// `None` if the sets would take too much memory.
@@ -195,7 +242,8 @@ impl<'a> Siblings<'a> {
         for write in self.found_by(read) {
             self.parts.extend_from_slice(followed.by_write[write].parts());
         }
-        let is_outdated = removed.is_some() && self.returned(read, read.sent_ns).next().is_some();
+        let is_outdated =
+            removed.is_some() && self.found_by(read).any(|write| self.replaced_ns[write] < read.sent_ns);
         (before - Ranges::union(&mut self.parts).count_below(before)).max(is_outdated.into())
     }
 }
