@@ -1,6 +1,7 @@
 //! A load generator on this host machine: one thread with a runtime of its own.
 
 pub(crate) mod booking;
+pub(crate) mod loops;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroU64;
@@ -35,6 +36,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
 use self::booking::Booking;
+use self::loops::LoopId;
 use super::Report;
 use super::barrier::Endpoint;
 use crate::common::interrupt::Interrupt;
@@ -55,12 +57,16 @@ pub struct Load {
     pub target: Target,
     /// Connections to each of its groups.
     pub connections: usize,
+    /// Those of the generators before it.
+    pub(crate) earlier_connections: usize,
     /// The load.
     pub spec: Spec,
     /// Its operations that exist for the verdict.
     pub audit: Audit,
     /// Its arrivals, if its clients have a site.
     pub portion: Portion,
+    /// The closed loop that it shares with the other generators, if they divide the keys.
+    pub(crate) shared_loop: Option<LoopId>,
     /// The interval for which it gathers them.
     pub(crate) gather_ns: Option<NonZeroU64>,
     pub(crate) acquisition: Acquisition,
@@ -150,10 +156,11 @@ impl Contact {
     }
 
     /// The members of each group in the order in which clients try them. Clients with a site connect to the nearest one, unless another one
-    /// leads. Others begin at another replica for each group.
-    fn reach(&self) -> (Vec<Vec<NodeId>>, Reach) {
+    /// leads. Others begin at another replica for each group, and continue where the `earlier` connections of other generators end.
+    fn reach(&self, earlier: usize) -> (Vec<Vec<NodeId>>, Reach) {
         let in_order = |(number, GroupContact { replicas, .. }): (usize, &GroupContact)| {
-            let in_turn = || (number..).take(replicas.len()).map(|node| node % replicas.len()).collect();
+            let in_turn =
+                || (earlier + number..).take(replicas.len()).map(|node| node % replicas.len()).collect();
             let nodes: Vec<usize> = self.placement.as_ref().map_or_else(in_turn, Placement::by_distance);
             nodes.into_iter().map(|node| NodeId(replicas[node].0)).collect()
         };
@@ -180,6 +187,7 @@ impl Load {
             spec: &self.spec,
             audit: self.audit.clone(),
             portion: self.portion.clone(),
+            shared_loop: self.shared_loop.map(LoopId::join),
             gather_ns: self.gather_ns,
             acquisition: self.acquisition,
             object: self.object.clone(),
@@ -285,7 +293,7 @@ impl Load {
         let first = rosters.next().context("the cluster has no group")?;
         let mut endpoint = ClientEndpoint::start(socket, identity, first, options)?;
         rosters.for_each(|roster| endpoint.add_group(roster));
-        let (nodes, reach) = contact.reach();
+        let (nodes, reach) = contact.reach(self.earlier_connections);
         let of_group = |group: &GroupContact| {
             let credentials = group.credentials.as_ref()?;
             let prover = credentials.prover();

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::internal::{Audit, Object, Portion, Turns};
 use qlab_loadgen::recorder::Recorder;
@@ -27,6 +28,7 @@ use tokio::sync::watch;
 
 pub(super) use self::offering::Offering;
 pub(super) use self::remote::{Gathered, gather};
+use crate::agent::generator::loops::LoopId;
 use crate::agent::generator::{Load, Target};
 use crate::cluster::Cluster;
 use crate::common::clock::wait;
@@ -104,17 +106,21 @@ impl Generators {
         start: &watch::Receiver<Option<u64>>,
         has_turns: bool,
     ) -> Vec<Load> {
+        let shares_loop = spec.contexts && self.count > 1 && matches!(spec.load, Offered::Closed { .. });
+        let shared_loop = shares_loop.then(LoopId::draw);
+        let connections = |number| Share { number, of: self.count }.part(self.connections) as usize;
         let load = |number| {
             let share = Share { number, of: self.count };
             let is_shared = self.count > 1;
             let spec = if is_shared { spec.clone().shared(share, start.clone()) } else { spec.clone() };
-            let connections = share.part(self.connections) as usize;
             Load {
                 target: target.clone(),
-                connections,
+                connections: connections(number),
+                earlier_connections: (0..number).map(connections).sum(),
                 spec,
                 audit: self.audit.clone(),
                 portion: Portion::default(),
+                shared_loop,
                 gather_ns: self.gather_ns,
                 acquisition: self.acquisition,
                 object: self.object.clone(),

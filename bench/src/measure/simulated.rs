@@ -6,6 +6,7 @@ mod costs;
 #[cfg(feature = "mutants")]
 mod mutants;
 mod outages;
+mod siblings;
 
 use std::collections::BTreeMap;
 use std::path::Path;

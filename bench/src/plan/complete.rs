@@ -86,7 +86,7 @@ impl Point {
 
     /// The same for generators at so many sites.
     pub(super) fn check_division(&self, sites: u32) -> Result<(), String> {
-        let generators = self.generators;
+        let (generators, reached) = (self.generators, self.replicas.min(self.connections));
         let reason = match self.load {
             _ if generators == 1 => return Ok(()),
             _ if !generators.is_multiple_of(sites) => {
@@ -100,6 +100,17 @@ impl Point {
             }
             _ if self.system.has_contexts() && self.keys < generators => {
                 format!("in {} they divide the keys, and there are {}", self.system, self.keys)
+            }
+            // Clients with a site all use the nearest replica.
+            _ if self.system.has_contexts()
+                && self.placement.is_none()
+                && self.connections < generators * reached =>
+            {
+                format!(
+                    "in {} they divide the keys, so each needs connections to {reached} replicas: set connections to {} or more",
+                    self.system,
+                    generators * self.replicas
+                )
             }
             _ => return Ok(()),
         };

@@ -123,7 +123,10 @@ impl Point {
         let sites = by_site.len().min(count);
         self.check_division(sites as u32)?;
         let place = |number: usize| by_site[number % sites][number / sites % by_site[number % sites].len()];
-        self.generator_places = (0..count).map(place).collect();
+        // Generators that divide the keys share one closed loop, which takes one process.
+        let shares_loop = self.system.has_contexts() && self.load.is_closed();
+        self.generator_places =
+            (0..count).map(|number| place(if shares_loop { 0 } else { number })).collect();
         Ok(())
     }
 
@@ -297,7 +300,10 @@ mod tests {
             .map(|(site, ms)| (Some(site), ms));
         assert_eq!(places(located("", &hosts).unwrap()), (vec![3, 5], 2));
         assert_eq!(places(located("generators = 4", &hosts).unwrap()), (vec![3, 5, 4, 5], 2));
-        assert_eq!(places(located("system = 'dynamo'\ngenerators = 2", &hosts).unwrap()), (vec![3, 4], 1));
+        for (load, expected) in [("open:100", [3, 4]), ("closed:8", [3, 3]), ("saturate", [3, 3])] {
+            let cell = format!("system = 'dynamo'\ngenerators = 2\nload = '{load}'");
+            assert_eq!(places(located(&cell, &hosts).unwrap()), (expected.to_vec(), 1));
+        }
         assert!(located("generators = 3", &hosts).unwrap_err().contains("choose a multiple of 2"));
     }
 }

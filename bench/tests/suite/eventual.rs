@@ -2,6 +2,7 @@
 
 use qlab_report::{Cell, Verdict};
 
+use crate::hosts::{LOGIN, some_hosts};
 use crate::predict::{FAST, predict};
 use crate::{cells, qlab_in, run, sorted, temp_dir};
 
@@ -83,6 +84,22 @@ fn gossip_serves_several_generators_and_sites() {
     assert_eq!(far.verdict, Verdict::Converged);
     // The nearest replica answers, and a write needs 30 ms or more to reach the others.
     assert!(far.visible_ns.p50.unwrap() > far.response_ns.p50.unwrap() + 20 * MILLISECOND, "{far:?}");
+}
+
+#[test]
+fn the_generators_of_dynamo_share_a_closed_loop_in_turns_and_on_other_hosts() {
+    let dir = temp_dir();
+    let flags = "--system dynamo --generators 3 --load closed:3 --keys 3 --key-distribution zipf:4 --read-fraction 0.5 --measure 1s";
+    for place in
+        [String::new(), "--turns 200ms".to_owned(), format!("--hosts {}", some_hosts(5, dir.path(), LOGIN))]
+    {
+        let [row] = sorted(cells(&run(&format!("{flags} --warmup 200ms {place}"), &dir.path().join("out"))));
+        // With a loop of its own, each generator would have one operation at a time, and no key would have siblings.
+        assert!(
+            row.verdict == Verdict::Converged && row.freshness.values_per_read > Some(1.0),
+            "{place}: {row:?}"
+        );
+    }
 }
 
 #[test]

@@ -286,6 +286,7 @@ impl Driver {
     /// An operation of a session has ended, with any outcome.
     pub(super) fn ended(&mut self, number: usize) {
         let group = self.groups.of_number(number);
+        self.count_ended(1);
         self.outstanding -= 1;
         self.by_group[group].outstanding -= 1;
         if self.by_group[group].outstanding == 0 {

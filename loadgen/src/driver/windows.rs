@@ -1,7 +1,8 @@
 //! The generator's limits on unanswered commands, and the time in which they set the throughput.
 //!
 //! Each lane has the window of the configuration. An open loop also limits its unanswered writes with contexts, such as those of
-//! `dynamo`. Each connection has its share of the limit of its group, rounded up. The wait of such a write counts as service time, not as lag.
+//! `dynamo`. Each connection has its share of the limit of its group, rounded up. Several generators divide the limit
+//! as their keys divide the writes. The wait of such a write counts as service time, not as lag.
 //!
 //! A system that is overloaded or stalls fills any window, and a larger one would only lengthen its queue. So a full window counts
 //! against the generator only while the system has no long queue.
@@ -27,8 +28,8 @@ impl Driver {
         else {
             return SESSION_WINDOW;
         };
-        let writes = CONTEXTS_MAX + round_trip_ns / CONTEXT_GAP_NS;
-        writes.div_ceil(self.clients() as u64).min(SESSION_WINDOW)
+        let writes = (CONTEXTS_MAX + round_trip_ns / CONTEXT_GAP_NS) as f64 * self.own_writes;
+        ((writes / self.clients() as f64).ceil() as u64).clamp(1, SESSION_WINDOW)
     }
 
     /// Records the time since the last wake-up, if a window has held a command back since then.

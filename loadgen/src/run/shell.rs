@@ -1,5 +1,6 @@
 //! The event loop that every phase of a run uses.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use qlab_trace::ProcessorWaits;
@@ -15,6 +16,7 @@ use crate::driver::{Action, Counters, Driver, DriverConfig};
 use crate::groups::Groups;
 use crate::history::Piece;
 use crate::pace::Pacer;
+use crate::shared_loop::SharedLoop;
 use crate::tape::Tape;
 use crate::target::{Event, Target};
 
@@ -25,6 +27,9 @@ pub(super) const DRAIN_MARGIN: Duration = Duration::from_secs(1);
 pub(super) struct Shell<T> {
     pub(super) driver: Driver,
     pub(super) target: T,
+    pub(super) shared_loop: Option<Arc<SharedLoop>>,
+    /// The number of this generator.
+    generator: u32,
     pacer: Pacer,
     waits: ProcessorWaits,
     events: Vec<Event>,
@@ -41,9 +46,11 @@ pub(super) struct Shell<T> {
 
 impl<T: Target> Shell<T> {
     pub(super) fn new(target: T, spec: &Spec, audit: &Audit) -> Result<Self, RunError> {
+        // With contexts, the generators take the positions by their keys, not in turn.
+        let in_turn = if spec.contexts { 1 } else { spec.share.of };
         let tape =
             Tape::draw(spec.load, spec.mix, spec.key_distribution, spec.keys, spec.tape_entries(), spec.seed)
-                .shared_by(spec.share.of)
+                .shared_by(in_turn)
                 .with_surge(spec.surge);
         let tape = spec.later_surges.iter().copied().map(Some).fold(tape, Tape::with_surge);
         let config = DriverConfig {
@@ -74,6 +81,8 @@ impl<T: Target> Shell<T> {
         Ok(Self {
             driver,
             target,
+            shared_loop: None,
+            generator: spec.share.number,
             pacer: Pacer::new()?,
             waits: ProcessorWaits::of_this_thread(),
             events: Vec::new(),
@@ -127,9 +136,16 @@ impl<T: Target> Shell<T> {
         // A target that always has events must not starve signals and timers.
         tokio::task::coop::consume_budget().await;
         let due_ns = wake_ns.max(self.now_ns);
+        let released = async {
+            match self.shared_loop.as_ref().zip(self.driver.awaited_position()) {
+                Some((shared_loop, position)) => shared_loop.wait_for(self.generator, position).await,
+                None => std::future::pending().await,
+            }
+        };
         tokio::select! {
             biased;
             () = self.target.receive(&mut self.events) => {}
+            () = released => {}
             paced = self.pacer.wait_until(wake_ns) => paced?,
         }
         // The clock is read after the frames have arrived: an operation must not seem to end before its effect can have been
@@ -170,6 +186,9 @@ impl<T: Target> Shell<T> {
     }
 
     pub(super) fn carry_out(&mut self) {
+        if let Some(shared_loop) = &self.shared_loop {
+            self.driver.set_released(shared_loop.release(self.generator, self.driver.releases()));
+        }
         self.driver.advance(self.now_ns);
         let retries = self.driver.counters().retries;
         if retries > self.recorded_retries {

@@ -109,6 +109,10 @@ fn contradictory_parameters_are_refused() {
         ("load = \"closed:2\"", "the load closed:2 is less than one operation for each"),
         ("connections = 2", "each needs a connection, and there are 2"),
         ("system = \"dynamo\"\nkeys = 2", "in dynamo they divide the keys, and there are 2"),
+        (
+            "system = \"dynamo\"\nconnections = 8",
+            "in dynamo they divide the keys, so each needs connections to 3 replicas: set connections to 9 or more",
+        ),
     ] {
         let error = error(&format!("generators = 3\n{load}"));
         assert!(error.contains(&format!("generators is 3, but {reason}")), "{error}");

@@ -103,6 +103,28 @@ fn the_limit_of_writes_with_contexts_allows_for_a_fault_that_slows_them() {
 }
 
 #[test]
+fn generators_that_divide_the_keys_divide_the_limit_on_writes_with_contexts() {
+    // The first generator has two of the three keys.
+    let sent = [0, 1].map(|number| {
+        let config = DriverConfig {
+            pack: 1,
+            contexts: true,
+            keys: 3,
+            share: Share { number, of: 2 },
+            ..config(4, 4, 4096)
+        };
+        let mut driver = driver("open:50000", "0", config);
+        driver.take_portion(Portion::default()).unwrap();
+        let mut world = World::open(driver);
+        world.pass(1);
+        world.turn();
+        world.pass(80);
+        world.sent().len()
+    });
+    assert!(sent[0].abs_diff(683) < 20 && sent[1].abs_diff(341) < 20, "{sent:?}");
+}
+
+#[test]
 fn a_write_that_was_only_held_back_has_no_unknown_outcome() {
     let mut world = open_loop(true, 0);
     world.pass(80);
