@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use anyhow::ensure;
 use clap::Args;
+use qlab_products::client::Failure;
 use qlab_products::internal::Steward;
 
 use crate::cluster::borrowed::marker::{self, SILENCE_MIN};
@@ -22,7 +23,7 @@ const EXAMPLES: &str = "\
 Each measurement writes a marker under its prefix, and renews it every second.
 qlab clean removes the keys of a load where the marker stays the same for 6 s.
 It leaves other keys, also under such a prefix, and those of runs that are
-alive. Give it the --key-prefix that the run had.
+alive. Give it the --key-prefix and the --user that the run had.
 
 Examples:
   qlab clean --system etcd --endpoints 10.0.0.1:2379 --dry-run
@@ -64,14 +65,14 @@ pub fn run(args: &CleanArgs) -> anyhow::Result<ExitCode> {
         Err(reason) => return Ok(exit::usage(format!("--endpoints: {reason}"))),
     };
     let members = Members::new(product, contact, Default::default())?;
-    let all = find(&members)?;
+    let (all, closed) = find(&members)?;
     for prefix in &args.unmarked {
         ensure!(
             all.iter().any(|found| found.prefix() == prefix),
             "--unmarked: found no run with the prefix {prefix}; qlab clean --dry-run lists all"
         );
     }
-    if all.is_empty() {
+    if all.is_empty() && closed.is_empty() {
         print(&format!("found no keys of a run that begin with {:?}\n", members.contact.prefix))?;
     }
     if all.iter().any(|found| found.marker.is_some()) {
@@ -81,12 +82,17 @@ pub fn run(args: &CleanArgs) -> anyhow::Result<ExitCode> {
     for found in &all {
         print(&format!("{}: {}\n", found.prefix(), found.clean(args)?))?;
     }
+    ensure!(
+        closed.is_empty(),
+        "the keys under {} are left, because their markers may not be read: pass the --user and the password of their runs",
+        closed.join(", ")
+    );
     Ok(ExitCode::SUCCESS)
 }
 
-/// All prefixes that look like those of runs.
-fn find(members: &Members) -> anyhow::Result<Vec<Found>> {
-    let (mut names, mut all) = (BTreeSet::new(), Vec::new());
+/// The prefixes that look like those of runs: those whose markers the user may read, and the others.
+fn find(members: &Members) -> anyhow::Result<(Vec<Found>, Vec<String>)> {
+    let (mut names, mut all, mut closed) = (BTreeSet::new(), Vec::new(), Vec::new());
     for member in members.writable().map_err(|failure| members.refusal(0, "reach", &failure))? {
         let runs =
             members.call(member, WALK_TIME_MAX, |steward: Arc<dyn Steward>| steward.runs(marker::run_len));
@@ -95,10 +101,14 @@ fn find(members: &Members) -> anyhow::Result<Vec<Found>> {
             let members =
                 members.under(format!("{}{}/", members.contact.prefix, String::from_utf8_lossy(&run)))?;
             let found = Found { members, member, marker: None };
-            all.push(Found { marker: found.read_marker()?, ..found });
+            match found.read_marker() {
+                Ok(marker) => all.push(Found { marker, ..found }),
+                Err(Failure::Refused(_)) => closed.push(found.prefix().to_owned()),
+                Err(failure) => return Err(found.unreadable(&failure)),
+            }
         }
     }
-    Ok(all)
+    Ok((all, closed))
 }
 
 impl Found {
@@ -106,22 +116,22 @@ impl Found {
         &self.members.contact.prefix
     }
 
-    fn read_marker(&self) -> anyhow::Result<Option<Vec<u8>>> {
+    fn read_marker(&self) -> Result<Option<Vec<u8>>, Failure> {
         match self.members.call(self.member, ANSWER_TIME_MAX, Steward::marker) {
             Ok(marker) => Ok(marker.map(Vec::from).filter(|marker| marker::is_of(self.prefix(), marker))),
             // A key of Valkey that holds no string.
             Err(failure) if failure.to_string().starts_with("WRONGTYPE") => Ok(None),
-            Err(failure) => Err(self.members.refusal(
-                self.member,
-                &format!("read under {} from", self.prefix()),
-                &failure,
-            )),
+            Err(failure) => Err(failure),
         }
+    }
+
+    fn unreadable(&self, failure: &Failure) -> anyhow::Error {
+        self.members.refusal(self.member, &format!("read under {} from", self.prefix()), failure)
     }
 
     /// Removes the keys if their run has ended. Returns what was done, in words.
     fn clean(&self, args: &CleanArgs) -> anyhow::Result<String> {
-        if self.read_marker()? != self.marker {
+        if self.read_marker().map_err(|failure| self.unreadable(&failure))? != self.marker {
             return Ok("left, because its run is alive".to_owned());
         }
         if self.marker.is_none() && !args.unmarked.iter().any(|prefix| prefix == self.prefix()) {

@@ -129,7 +129,8 @@ fn zookeeper_with_certificates_and_a_user_holds_exactly_its_own_nodes_afterwards
     wait_until("ZooKeeper", || std::net::TcpStream::connect(secure).is_ok());
     servers.sh(&format!("printf 'addauth digest me:{PASSWORD}\ncreate /app own auth::cdw,world:anyone:r\ncreate /app/qlab-0\n' | {cli}")).unwrap();
     let common = format!("--system zookeeper --endpoints {secure} --user me --key-prefix /app/qlab-");
-    servers.expect_untouched(&format!("{common} {TLS}"), "ordered", &format!("{cli} ls -R /app | grep ^/"));
+    let listing = format!("printf 'addauth digest me:{PASSWORD}\nls -R /app\n' | {cli} | grep ^/");
+    servers.expect_untouched(&format!("{common} {TLS}"), "ordered", &listing);
     let cases = [
         (&format!("{TLS} --password-file wrong")[..], "permission denied"),
         ("--cacert ca.pem", "--cert and --key"),

@@ -11,7 +11,8 @@ use tempfile::TempDir;
 
 use crate::{End, program, qlab, shell, temp_dir, wait_until};
 
-const JAVA: &str = "java -Xmx256m -XX:TieredStopAtLevel=1 -XX:-UsePerfData -cp /usr/share/java/zookeeper.jar";
+pub(super) const JAVA: &str =
+    "java -Xmx256m -XX:TieredStopAtLevel=1 -XX:-UsePerfData -cp /usr/share/java/zookeeper.jar";
 pub(super) const PASSWORD: &str = "hidden-4711";
 pub(super) const TLS: &str = "--cacert ca.pem --cert own.pem --key own.key";
 const LOAD: &str = "--workload f --keys 50 --load open:200 --warmup 200ms";

@@ -25,6 +25,7 @@ const NO_AUTH: i32 = -102;
 const BAD_VERSION: i32 = -103;
 const NODE_EXISTS: i32 = -110;
 const NOT_EMPTY: i32 = -111;
+const INVALID_ACL: i32 = -114;
 const QUOTA_EXCEEDED: i32 = -125;
 const THROTTLED: i32 = -127;
 
@@ -32,6 +33,9 @@ const ANY_VERSION: i32 = -1;
 /// No run writes a node so often.
 const UNREACHED_VERSION: i32 = i32::MAX;
 const ALL_PERMISSIONS: i32 = 31;
+/// The scheme and id of an ACL. The server replaces `auth` by the identities that the session has proven.
+const CREATOR: [&[u8]; 2] = [b"auth", b""];
+const ANYONE: [&[u8]; 2] = [b"world", b"anyone"];
 const PERSISTENT: i32 = 0;
 /// Bytes of a node's `Stat` before its version: two transactions and two times.
 const BEFORE_VERSION_BYTES: usize = 32;
@@ -41,6 +45,8 @@ pub(super) struct Connection {
     /// The node above all keys; empty for the root.
     pub(super) parent: String,
     syncs_reads: bool,
+    has_password: bool,
+    has_certificate: bool,
 }
 
 impl Connection {
@@ -48,7 +54,13 @@ impl Connection {
         let config: FullConfig = crate::outsider::read(&contact.options).map_err(Failure::Refused)?;
         let parent = format!("/{}", contact.prefix.trim_matches('/')).trim_end_matches('/').to_owned();
         let session = Session::open(&contact, member).await?;
-        Ok(Arc::new(Self { session, parent, syncs_reads: config.settings == Settings::Comparable }))
+        Ok(Arc::new(Self {
+            session,
+            parent,
+            syncs_reads: config.settings == Settings::Comparable,
+            has_password: contact.access.password.is_some(),
+            has_certificate: contact.access.identity.is_some(),
+        }))
     }
 
     pub(super) fn path(&self, key: &[u8]) -> Vec<u8> {
@@ -70,11 +82,23 @@ impl Connection {
         Ok(Some((value, version.ok_or_else(Failure::malformed)?)))
     }
 
-    /// Returns whether the node was created; false if it exists. Anyone may change it, so that anyone can remove what a killed run has left.
+    /// Returns whether the node was created; false if it exists.
+    ///
+    /// A node does not inherit the ACL of its parent. So with credentials, every node admits only these credentials.
     async fn create(&self, path: &[u8], value: &[u8]) -> Result<bool, Failure> {
-        let (scheme, id) = (Buffer(b"world"), Buffer(b"anyone"));
-        let fields = [Buffer(path), Buffer(value), Int(1), Int(ALL_PERMISSIONS), scheme, id, Int(PERSISTENT)];
-        Ok(unless(self.session.request(CREATE, &fields).await?, &[NODE_EXISTS])?.is_some())
+        let create = |[scheme, id]: [&[u8]; 2]| {
+            let (scheme, id) = (Buffer(scheme), Buffer(id));
+            let fields =
+                [Buffer(path), Buffer(value), Int(1), Int(ALL_PERMISSIONS), scheme, id, Int(PERSISTENT)];
+            self.session.request(CREATE, &fields)
+        };
+        let mut answer =
+            create(if self.has_password || self.has_certificate { CREATOR } else { ANYONE }).await?;
+        // A server that does not ask for the certificate knows no identity of this session.
+        if answer == Err(INVALID_ACL) && !self.has_password {
+            answer = create(ANYONE).await?;
+        }
+        Ok(unless(answer, &[NODE_EXISTS])?.is_some())
     }
 
     /// Returns whether the node exists and had this version.
