@@ -17,7 +17,7 @@ pub(crate) mod survey;
 mod tickets;
 
 use std::collections::HashMap;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -83,11 +83,9 @@ impl Host {
     /// The host machine with this name, and with all defaults.
     fn named(name: &str) -> anyhow::Result<Self> {
         let name = name.trim();
-        let is_allowed = |c: char| c.is_alphanumeric() || (c.is_ascii_graphic() && !"\"';=".contains(c));
-        let is_pattern = name.contains(['{', '}']) || name.contains(['[', ']']) && !ranges::is_ipv6(name);
         ensure!(
-            !name.is_empty() && !name.starts_with('-') && name.chars().all(is_allowed) && !is_pattern,
-            "{name:?} is no name of a host"
+            is_name(name),
+            "{name:?} is no name of a host: write a host name or an address, with or without USER@"
         );
         Ok(Self { name: name.to_owned(), ..Self::default() })
     }
@@ -104,6 +102,23 @@ impl Host {
         // A loopback address is the end of a tunnel.
         self.address.or(named.filter(|address| !address.is_loopback() && self.listen.is_none()))
     }
+}
+
+/// Whether a launcher can take this text as a name. It may pass the text through a shell, or to a program that reads a leading dash as a
+/// flag. A slash or a colon separates the parts of names such as `pod/a` and `a:2222`.
+fn is_name(name: &str) -> bool {
+    let is_word = |word: &str| {
+        let is_allowed = |c: char| c.is_alphanumeric() || "-_.:/+".contains(c);
+        !word.is_empty() && !word.starts_with('-') && word.chars().all(is_allowed)
+    };
+    let (users, host) = name.rsplit_once('@').map_or((None, name), |(users, host)| (Some(users), host));
+    let address = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    let is_ipv6 = |text: &str| {
+        let (address, zone) = text.split_once('%').unwrap_or((text, "0"));
+        address.parse::<Ipv6Addr>().is_ok() && is_word(zone)
+    };
+    users.is_none_or(|users| users.split('@').all(is_word))
+        && (is_word(host) || is_ipv6(address.unwrap_or(host)))
 }
 
 fn default_launcher() -> String {
@@ -297,5 +312,49 @@ mod tests {
         assert!(refusal("a,b", Some("ssh")).contains("does not contain {host}"));
         assert!(refusal("a,b", Some("ssh -o 'A=b {host}")).contains("ends within quotes"));
         assert!(refusal("missing.toml", None).starts_with("missing.toml: No such file"));
+    }
+
+    #[test]
+    fn no_source_of_hosts_accepts_a_name_that_a_shell_or_a_launcher_would_interpret() {
+        let dir = tempfile::tempdir().unwrap();
+        let in_file = |file: &str, text: String| {
+            std::fs::write(dir.path().join(file), text).unwrap();
+            dir.path().join(file).display().to_string()
+        };
+        let special = "$`()<>|&;*?!~^{}\\'\"=% \t".chars().map(|c| format!("a{c}b"));
+        let others = [
+            "a$(>ran)",
+            "-a",
+            "me@-oProxyCommand",
+            "-me@a",
+            "@a",
+            "a@",
+            "[::1]$(a)",
+            "[::1%$(a)]",
+            "$(a)@[::1]",
+        ];
+        for name in special.chain(others.map(str::to_owned)) {
+            let toml = format!("[[host]]\nname = {}", toml::Value::from(&name[..]));
+            for hosts in [
+                format!("x,{name}"),
+                format!("x,{name}[1-2]"),
+                in_file("hosts.txt", name.clone()),
+                in_file("hosts.toml", toml),
+            ] {
+                // The range completes this name.
+                assert_eq!(Hosts::parse(&hosts, None, None).is_ok(), hosts == "x,a@[1-2]", "{name}: {hosts}");
+            }
+        }
+        for name in [
+            "n-1.lan",
+            "my_pod",
+            "pod/a",
+            "me@corp.org@10.0.0.1",
+            "ssh://me@a:22",
+            "fd00::1",
+            "me@[fe80::1%eth0]",
+        ] {
+            assert_eq!(Hosts::parse(name, None, None).unwrap().host[0].name, name);
+        }
     }
 }

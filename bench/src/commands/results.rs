@@ -110,7 +110,12 @@ fn check_is_run(dir: &Path) -> anyhow::Result<()> {
 
 /// Shows a page in the user's browser.
 pub fn show(page: &Path) {
-    if !child::command("xdg-open").arg(page).status().is_ok_and(|status| status.success()) {
+    // A relative path may begin with a dash.
+    if !child::command("xdg-open")
+        .arg(Path::new(".").join(page))
+        .status()
+        .is_ok_and(|status| status.success())
+    {
         console::note("no browser could be started: open the page yourself");
     }
 }

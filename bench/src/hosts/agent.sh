@@ -7,9 +7,11 @@
     umask 077
     case $folder in
         '~' | '~/'*) folder=${HOME:?is not set, so ~ has no meaning}${folder#?} ;;
+        -*) folder=./$folder ;;
     esac
     case $own in
         '~/'*) own=${HOME:?is not set, so ~ has no meaning}${own#?} ;;
+        -*) own=./$own ;;
     esac
     if [ -z "$folder" ]; then
         folder=/var/tmp/qlab-$(id -u)

@@ -26,7 +26,8 @@ impl Version {
         if path.is_file() {
             return Ok(Self::Program(path.canonicalize().with_context(|| name.to_owned())?));
         }
-        let commit = git(&["rev-parse", "--verify", "--quiet", &format!("{name}^{{commit}}")]);
+        let commit =
+            git(&["rev-parse", "--verify", "--quiet", "--end-of-options", &format!("{name}^{{commit}}")]);
         commit.map(Self::Commit).map_err(|_| {
             anyhow!(
                 "{name:?} is neither a program nor a git revision here; a shallow clone lacks revisions: git fetch --unshallow"
