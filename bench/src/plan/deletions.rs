@@ -32,7 +32,9 @@ impl Point {
                 "delete_fraction is {share}, but deletions replace writes: set it to at most {writes:.2}"
             ));
         };
-        Err(format!("delete_fraction is {share}, but {reason}: set it to 0"))
+        let is_of_file = self.preset.as_ref().is_some_and(|preset| preset.delete_fraction == share);
+        let key = if is_of_file { "the workload's deleteproportion" } else { "delete_fraction" };
+        Err(format!("{key} is {share}, but {reason}: set it to 0"))
     }
 }
 
@@ -61,5 +63,22 @@ mod tests {
         let shares =
             points.iter().map(|it| (it.mix.read_fraction(), it.all_switches().remove("delete_fraction")));
         assert_eq!(Vec::from_iter(shares), [(0.5, None), (0.5, Some("0.5".to_owned()))]);
+    }
+
+    #[test]
+    fn the_deletions_of_a_property_file_reach_the_load_or_are_refused() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "readproportion=0.7\nupdateproportion=0.2\ndeleteproportion=0.1").unwrap();
+        let workload = format!("workload = '{}'\n", file.path().display());
+        let point = plan(&workload).unwrap().points.remove(0);
+        assert!(
+            (point.mix.read_fraction() - 0.7).abs() < 1e-9 && point.mix.delete_fraction() == 0.1,
+            "{:?}",
+            point.mix
+        );
+        assert!(
+            error(&format!("{workload}system = 'etcd'"))
+                .contains("deleteproportion is 0.1, but only built-in")
+        );
     }
 }

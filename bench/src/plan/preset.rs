@@ -39,6 +39,8 @@ pub struct Preset {
     /// `None` if its operations are on keys.
     pub(super) requests: Option<Requests>,
     pub(super) mix: Mix,
+    /// The share of the operations that delete. `mix` has them as writes.
+    pub(super) delete_fraction: f64,
     pub(super) keys: Option<u32>,
     pub(super) key_distribution: Option<KeyDistribution>,
     pub(super) values: Option<ValueSizes>,
@@ -54,7 +56,15 @@ impl Preset {
     }
 
     fn of(name: &str, mix: Mix) -> Self {
-        Self { name: name.to_owned(), requests: None, mix, keys: None, key_distribution: None, values: None }
+        Self {
+            name: name.to_owned(),
+            requests: None,
+            mix,
+            delete_fraction: 0.0,
+            keys: None,
+            key_distribution: None,
+            values: None,
+        }
     }
 
     /// The workload with this name, or in this file.
@@ -99,10 +109,13 @@ impl Point {
     /// Takes the parameters of the workload that the cell does not set itself.
     pub(super) fn apply_workload(&mut self, is_unset: impl Fn(&str) -> bool) {
         self.preset = self.preset.take().filter(|_| self.has("workload"));
-        let Some(Preset { mix, keys, key_distribution, values, .. }) = self.preset.clone() else {
+        let Some(Preset { mix, delete_fraction, keys, key_distribution, values, .. }) = self.preset.clone()
+        else {
             return;
         };
         self.mix = if is_unset("read_fraction") { mix } else { self.mix };
+        self.delete_fraction =
+            if is_unset("delete_fraction") { delete_fraction } else { self.delete_fraction };
         self.keys = keys.filter(|_| is_unset("keys")).unwrap_or(self.keys);
         self.key_distribution =
             key_distribution.filter(|_| is_unset("key_distribution")).unwrap_or(self.key_distribution);
@@ -119,7 +132,6 @@ impl Point {
         let (distribution, keys) = (self.key_distribution, self.keys);
         let what = match (distribution, distribution.hot_keys(keys)) {
             (KeyDistribution::Uniform, _) => return None,
-            _ if self.requests().is_some() => "has no effect, because the workload has no keys".to_owned(),
             _ if !self.has("key_distribution") => return None,
             _ if distribution.conflict_share().is_some() => self.note_on_conflict()?,
             (KeyDistribution::Fresh, _) if self.mix.read_fraction() == 1.0 => {

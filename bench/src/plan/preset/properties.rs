@@ -12,12 +12,14 @@ use super::{NO_SCANS, Preset};
 /// The name of the core workload in go-ycsb.
 const GO_CORE: &str = "core";
 /// The shares of the operations, with YCSB's defaults. They are weights: their sum need not be 1.
-const PROPORTIONS: [(&str, f64); 5] = [
+const PROPORTIONS: [(&str, f64); 6] = [
     ("readproportion", 0.95),
     ("readmodifywriteproportion", 0.0),
     ("insertproportion", 0.0),
     ("updateproportion", 0.05),
     ("scanproportion", 0.0),
+    // Only forks of YCSB have it.
+    ("deleteproportion", 0.0),
 ];
 
 /// The workload in the text of a file.
@@ -34,8 +36,10 @@ pub(super) fn workload(file: &str, text: &str) -> Result<Preset, String> {
     if is_core == Some(false) {
         return Err(properties.wrong("workload", "only CoreWorkload is supported, which go-ycsb calls core"));
     }
-    let mix = properties.mix()?;
+    properties.check_unknown_proportions()?;
+    let (mix, delete_fraction) = properties.mix()?;
     Ok(Preset {
+        delete_fraction,
         keys: properties.text("recordcount").map(|_| properties.count("recordcount", 0)).transpose()?,
         key_distribution: Some(properties.key_distribution(mix)?),
         values: Some(properties.values()?),
@@ -88,16 +92,36 @@ impl<'a> Properties<'a> {
         number.ok_or_else(|| self.wrong(key, &format!("write a number from 0 to {max}, such as 0.5")))
     }
 
-    fn mix(&self) -> Result<Mix, String> {
-        let [read, modify, insert, update, scan] =
+    /// Without an operation of the file, the others would have larger shares.
+    fn check_unknown_proportions(&self) -> Result<(), String> {
+        for (key, (_, value)) in &self.values {
+            let is_unknown = key.to_lowercase().contains("proportion")
+                && PROPORTIONS.iter().all(|(known, _)| known != key);
+            if is_unknown && value.parse() != Ok(0.0) {
+                let known = PROPORTIONS.map(|(known, _)| known).join(", ");
+                return Err(self.wrong(key, &format!("unknown proportion: set it to 0, or use {known}")));
+            }
+        }
+        Ok(())
+    }
+
+    /// The mix, in which deletions are still writes, and their share.
+    fn mix(&self) -> Result<(Mix, f64), String> {
+        let [read, modify, insert, update, scan, delete] =
             PROPORTIONS.map(|(key, default)| self.number(key, default, 100.0));
         if scan? > 0.0 {
             return Err(self.wrong("scanproportion", &format!("{NO_SCANS}: set it to 0")));
         }
-        let (read, modify, insert) = (read?, modify?, insert?);
-        let sum = read + modify + insert + update?;
-        Mix::of(read / sum, modify / sum, insert / sum)
-            .ok_or_else(|| format!("{}: all proportions are 0: set one above that", self.file))
+        let (read, modify, insert, delete) = (read?, modify?, insert?, delete?);
+        if delete > 0.0 && insert > 0.0 {
+            return Err(self
+                .wrong("deleteproportion", "a load cannot both insert and delete: set one of the two to 0"));
+        }
+        let sum = read + modify + insert + update? + delete;
+        let mix = Mix::of(read / sum, modify / sum, insert / sum)
+            .ok_or_else(|| format!("{}: all proportions are 0: set one above that", self.file))?;
+        // Rows show this share, and 0.1 of 0.7 + 0.2 + 0.1 would be 0.10000000000000002.
+        Ok((mix, (delete / sum * 1e12).round() / 1e12))
     }
 
     fn key_distribution(&self, mix: Mix) -> Result<KeyDistribution, String> {
@@ -156,11 +180,25 @@ mod tests {
     }
 
     #[test]
+    fn deletions_have_their_share_of_all_proportions() {
+        for (read, update, delete, shares) in [(0.3, 0.3, 0.4, (0.3, 0.4)), (0.0, 0.0, 2.0, (0.0, 1.0))] {
+            let text = format!(
+                "readproportion={read}\nupdateproportion={update}\ndeleteproportion={delete}\nappendproportion=0"
+            );
+            let preset = workload("w", &text).unwrap();
+            assert_eq!((preset.mix.read_fraction(), preset.delete_fraction), shares);
+        }
+    }
+
+    #[test]
     fn what_is_not_supported_is_refused_with_its_line() {
         for (line, reason) in [
             ("scanproportion=0.95", "w:2: scanproportion=0.95: scans are not supported"),
             ("readproportion=0,5", "w:2: readproportion=0,5: write a number"),
             ("readproportion=0", "w: all proportions are 0"),
+            ("appendproportion=0.1", "w:2: appendproportion=0.1: unknown proportion"),
+            ("ReadProportion=1", "w:2: ReadProportion=1: unknown proportion"),
+            ("deleteproportion=1\ninsertproportion=1", "w:2: deleteproportion=1: a load cannot both"),
             ("recordcount=0", "w:2: recordcount=0: write a whole number"),
             ("requestdistribution=sequential", "w:2: requestdistribution=sequential: not supported"),
             ("fieldlengthdistribution=zipfian", "choose constant or uniform"),
