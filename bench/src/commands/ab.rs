@@ -185,6 +185,21 @@ impl AbArgs {
     fn passes(&self, flag: &str) -> bool {
         self.flags.iter().any(|given| given.split('=').next() == Some(flag))
     }
+
+    /// The flags for `qlab run` in a stage with this load. `--gather-us` applies to the open loops, and a closed one would refuse it.
+    fn flags_with(&self, load: &str) -> Vec<&String> {
+        const GATHER: &str = "--gather-us";
+        let (mut flags, is_closed) = (Vec::new(), load.parse().is_ok_and(Load::is_closed));
+        let mut given = self.flags.iter();
+        while let Some(flag) = given.next() {
+            if !is_closed || flag.split('=').next() != Some(GATHER) {
+                flags.push(flag);
+            } else if flag == GATHER {
+                given.next();
+            }
+        }
+        flags
+    }
 }
 
 fn turn(text: &str) -> Result<Duration, String> {
@@ -303,7 +318,7 @@ fn check_flags(args: &AbArgs, version: &Version) -> anyhow::Result<()> {
 /// `qlab run`, such as an option of the system or the fault of a follower.
 fn together<'a>(args: &AbArgs, load: &'a str) -> anyhow::Result<Stage<'a>> {
     let mut floor = dry_run()?;
-    floor.args(["--system", floor_of(args.system()), "--load", load]).args(&args.flags);
+    floor.args(["--system", floor_of(args.system()), "--load", load]).args(args.flags_with(load));
     let is_accepted = floor.output().context("cannot start this program")?.status.success();
     let arms = if is_accepted { &[Arm::Old, Arm::OldAgain, Arm::New, Arm::Floor] } else { VERSIONS };
     Ok(Stage { arms, load, warmup: Duration::from_millis(500), measure: "2s", shares_processor: true })
@@ -473,7 +488,7 @@ impl Comparison<'_> {
         let warmup = format!("{}ms", stage.warmup.as_millis());
         command.args(["run", "--system", system, "--load", stage.load, "--warmup", &warmup]);
         command.args(["--measure", stage.measure, "--seed", &seed.to_string(), "--json", "--out"]);
-        command.arg(self.results.path()).args(&self.args.flags);
+        command.arg(self.results.path()).args(self.args.flags_with(stage.load));
         command.args(self.flags[usize::from(arm == Arm::New)].iter().filter(|_| arm != Arm::Floor));
         if !self.args.passes("--connections") {
             // Release 1c894132 has another default.
@@ -517,4 +532,21 @@ fn on_one_processor(
             arms.iter().map(|arm| scope.spawn(|| processor.pin().and_then(|()| measure(arm)))).collect();
         threads.into_iter().map(|thread| thread.join().expect("a measurement does not panic")).collect()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use crate::cli::{Cli, Verb};
+
+    #[test]
+    fn only_the_stages_with_an_open_loop_gather_arrivals() {
+        for flag in ["--gather-us 100", "--gather-us=100"] {
+            let line = format!("qlab ab old -- {flag} --keys 5");
+            let Some(Verb::Ab(args)) = Cli::parse_from(line.split(' ')).verb else { panic!("{line}") };
+            assert_eq!(args.flags_with("closed:128"), ["--keys", "5"]);
+            assert_eq!(args.flags_with("open:1000").len(), args.flags.len());
+        }
+    }
 }

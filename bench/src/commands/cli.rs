@@ -380,6 +380,10 @@ pub struct MeasurementArgs {
 impl MeasurementArgs {
     /// The host machines that these flags name.
     pub(crate) fn hosts(&self) -> anyhow::Result<Option<Hosts>> {
+        anyhow::ensure!(
+            self.hosts.is_some() || self.wait_for_hosts.is_none(),
+            "--wait-for-hosts has no meaning without --hosts: remove it"
+        );
         self.hosts
             .as_deref()
             .map(|hosts| Hosts::parse(hosts, self.launcher.as_deref(), self.ports))
@@ -421,7 +425,7 @@ pub struct DoctorArgs {
     #[arg(long, value_name = "FIRST-LAST", requires = "hosts")]
     pub(crate) ports: Option<Ports>,
     /// Longest wait for a host [default: 5m].
-    #[arg(long, value_name = "TIME", value_parser = qlab_input::duration)]
+    #[arg(long, value_name = "TIME", requires = "hosts", value_parser = qlab_input::duration)]
     pub(crate) wait_for_hosts: Option<Duration>,
     /// Print one JSON object instead of the table.
     #[arg(long)]

@@ -6,6 +6,7 @@ mod expansion;
 mod host_sites;
 mod reader;
 pub(super) mod systems;
+mod unused;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -92,9 +93,13 @@ pub(crate) struct Setting {
 }
 
 impl Setting {
+    fn is_flag(&self) -> bool {
+        self.place.starts_with("--")
+    }
+
     /// Says what is wrong with a value. A flag already names its parameter.
     pub(crate) fn invalid(&self, key: &str, reason: &str) -> PlanError {
-        let is_named = self.place.starts_with("--") && !key.contains('.');
+        let is_named = self.is_flag() && !key.contains('.');
         let parameter = if is_named { String::new() } else { format!("{key}: ") };
         invalid(self.place.clone(), &format!("{parameter}{reason}"))
     }
@@ -194,7 +199,7 @@ impl Draft {
                 "measure" => Some(MEASURE_LENGTH_KEY),
                 _ => None,
             };
-            if let Some(replaced) = replaced.filter(|_| given.place.starts_with("--")) {
+            if let Some(replaced) = replaced.filter(|_| given.is_flag()) {
                 self.cells.iter_mut().for_each(|cell| _ = cell.parameters.remove(replaced));
             }
             self.header.insert(key, given);
@@ -208,11 +213,10 @@ impl Draft {
                 cell.parameters.retain(|key, _| !PERCENT_KEYS.contains(&&key[..]));
             }
             if SIZES.contains(&key) {
-                cell.parameters.retain(|key, own| own.place.starts_with("--") || !SIZES.contains(&&key[..]));
+                cell.parameters.retain(|key, own| own.is_flag() || !SIZES.contains(&&key[..]));
             }
             if key == "workload" {
-                cell.parameters
-                    .retain(|key, own| own.place.starts_with("--") || !Preset::SETS.contains(&&key[..]));
+                cell.parameters.retain(|key, own| own.is_flag() || !Preset::SETS.contains(&&key[..]));
             }
             cell.parameters.insert(key.to_owned(), given.clone());
         }
@@ -267,18 +271,23 @@ impl Draft {
         }
         let keys = self.cells.iter().flat_map(|cell| cell.parameters.keys());
         let renamed: BTreeSet<String> = keys.filter_map(|key| earlier::note_on_option(key)).collect();
-        self.notes.extend(renamed);
+        renamed.into_iter().for_each(|note| self.note(note));
         let seed = self.header("seed", 7, |value| value.whole((0, i64::MAX)))?;
         let given_measure = self.header("measure", None, |value| duration(value, MEASURE_MIN).map(Some))?;
-        let mut points = Vec::new();
-        // The cell of each point.
-        let mut cells = Vec::new();
+        let (mut points, mut ranges, mut notes) = (Vec::new(), Vec::new(), Vec::new());
         for cell in &self.cells {
             cell.check_parameters()?;
-            let plan = Surroundings { file: &self.file, seed, measure: given_measure };
-            self.notes.extend(cell.expand(&plan, &mut points)?);
-            cells.resize(points.len(), cell);
+            let (plan, first) =
+                (Surroundings { file: &self.file, seed, measure: given_measure }, points.len());
+            notes.extend(cell.expand(&plan, &mut points)?);
+            ranges.push(first..points.len());
         }
+        if self.remove_unused(&Vec::from_iter(ranges.iter().map(|range| &points[range.clone()])))? {
+            return self.checked();
+        }
+        self.notes.extend(notes);
+        // The cell of each point.
+        let cells = self.cells.iter().zip(ranges).flat_map(|(cell, range)| range.map(move |_| cell));
         let file = || self.file.clone();
         if points.is_empty() {
             return Err(invalid(file(), "the plan has no cell: add at least one [[cell]]"));
@@ -307,6 +316,13 @@ impl Draft {
         let confirm = self.header("confirm", None, |value| duration(value, MEASURE_MIN).map(Some))?;
         let has_search = points.iter().any(|point| point.objective.is_some());
         if confirm.is_some() && !has_search {
+            if self.source.is_some() {
+                return Err(
+                    self.header["confirm"].invalid("confirm", "no cell searches a capacity: remove it")
+                );
+            }
+            // Flags have removed the searches.
+            self.header.remove("confirm");
             self.note("confirm has no effect, because no cell searches a capacity".to_owned());
         }
         let precision = self.header("precision", None, |value| precision(value, &points).map(Some))?;

@@ -10,7 +10,7 @@ use qlab_products::internal::{Care, DATABASE};
 use qlab_products::product::Product;
 use qlab_products::valkey::VALKEY;
 
-use super::{Plan, System};
+use super::{Load, Plan, System};
 use crate::common::child::PASSWORD;
 use crate::common::files::read_file;
 
@@ -142,6 +142,15 @@ impl RunningArgs {
             return Err(format!(
                 "qlab cannot tune a cluster that it has not started: leave out {system}.{option}"
             ));
+        }
+        if self.allow_eviction && system.name() != VALKEY.about.name {
+            return Err(format!("{system} evicts no keys: leave out --allow-eviction"));
+        }
+        if self.overload && plan.points.iter().all(|it| it.objective.is_none() && it.load != Load::Saturate) {
+            return Err(
+                "only a capacity search or the load saturate can overload the cluster: leave out --overload"
+                    .into(),
+            );
         }
         let running = Arc::new(Running {
             contact: Contact { prefix: format!("{}{:016x}", contact.prefix, random()?), ..contact },

@@ -191,6 +191,8 @@ fn nearest_size(system: System, size: u32) -> u32 {
 }
 
 fn plan(seed: u64, cell: &str, header: &str, load: &str) -> anyhow::Result<Plan> {
+    // Only an open loop gathers arrivals.
+    let cell = if load.contains("open:") { cell.to_owned() } else { cell.replace("gather_us = 5000\n", "") };
     let text = format!("name = 'stack'\nwarmup = '0s'\n{header}\n[[cell]]\nname = 'drawn'\n{cell}{load}");
     Ok(Plan { seed, ..Draft::parse(&format!("the conditions of seed {seed}"), &text)?.finish()? })
 }

@@ -16,8 +16,9 @@ pub(crate) const FAST: &str =
 /// Executes a prediction, and checks its folder.
 pub(crate) fn predict_in(dir: &Path, cluster: &str, flags: &str) -> Ended {
     fs::write(dir.join("mine.toml"), cluster).unwrap();
-    // A plan, which comes first, has its own keys.
-    let keys = if flags.contains("--keys") || !flags.starts_with("--") { "" } else { "--keys 20" };
+    // A plan, which comes first, has its own keys. Sets and counters have none.
+    let has_own = flags.contains("--keys") || flags.contains("--workload g-") || !flags.starts_with("--");
+    let keys = if has_own { "" } else { "--keys 20" };
     let ended =
         qlab(&format!("predict --cluster mine.toml {keys} --json {flags}"), dir).current_dir(dir).end();
     let printed = ended.json();

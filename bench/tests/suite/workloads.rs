@@ -172,8 +172,8 @@ fn a_distribution_that_does_not_act_as_its_name_says_has_a_note() {
         ("zipfian --keys 1", "no effect with one key"),
         ("zipf:0", "is uniform"),
         ("latest", "writes all keys in turn"),
+        ("fresh --keys 5", "keys applies only to reads"),
         ("fresh --read-fraction 1", "reads one absent key"),
-        ("zipfian --program sh --workload g-set", "the workload has no keys"),
     ] {
         let (_, notes) = previewed(&format!("--key-distribution {flags}"));
         assert!(notes.contains(note) && notes.lines().count() == 1, "{flags}: {notes}");

@@ -40,6 +40,7 @@ pub static ETCD: Outsider = Outsider {
         tolerates_byzantine: false,
         no_locks: Some("it has locks of its own, which are not measured"),
     },
+    packs: true,
     members: Members::Product(Product {
         installation: "Debian: apt install etcd-server",
         is_installed: || is_on_path("etcd"),

@@ -46,7 +46,7 @@ const ABOUT: About = About {
 
 /// The system `maelstrom`.
 pub static PROGRAM: Outsider =
-    Outsider { about: ABOUT, members: Members::Program, setup, connect: Connection::connect };
+    Outsider { about: ABOUT, packs: false, members: Members::Program, setup, connect: Connection::connect };
 
 /// The system `maelstrom-floor`: a node that only answers, behind the same router.
 pub static FLOOR: Outsider = Outsider {
@@ -57,6 +57,7 @@ pub static FLOOR: Outsider = Outsider {
         leader: Leader::None,
         ..ABOUT
     },
+    packs: false,
     members: Members::Floor,
     setup: |options| if options.is_empty() { setup(options) } else { Err("it has none".into()) },
     connect: Connection::connect,

@@ -18,6 +18,8 @@ pub struct Outsider {
     pub about: About,
     /// What its processes are.
     pub members: Members,
+    /// Whether its client can put several operations into one request.
+    pub packs: bool,
     /// Reads its options. The error names the valid ones.
     pub setup: fn(&Options) -> Result<Setup, String>,
     /// Opens a connection to the endpoint with this index.

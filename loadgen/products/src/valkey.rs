@@ -31,6 +31,7 @@ pub static VALKEY: Outsider = Outsider {
         tolerates_byzantine: false,
         no_locks: Some("it has recipes for locks, which are not measured"),
     },
+    packs: false,
     members: Members::Product(Product {
         installation: "conda-forge: micromamba install valkey-server",
         is_installed: || is_on_path("valkey-server"),

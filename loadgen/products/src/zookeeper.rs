@@ -37,6 +37,7 @@ pub static ZOOKEEPER: Outsider = Outsider {
         tolerates_byzantine: false,
         no_locks: Some("it has recipes for locks, which are not measured"),
     },
+    packs: false,
     members: Members::Product(Product {
         installation: "Debian: apt install zookeeper; or set ZOOKEEPER_HOME to the folder of a release",
         is_installed: || is_on_path("java") && class_path().is_some(),

@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+use qlab_loadgen::keys::KeyDistribution;
+
 use super::{DraftCell, POINTS_MAX, PlanError, Setting};
 use crate::plan::keys::TOLERATE;
 use crate::plan::point::REPLICAS_UNSET;
@@ -68,8 +70,18 @@ impl DraftCell {
         {
             return Err(self.invalid(file, reason));
         }
+        let mut notes = notes_on_sizes(&refused);
+        let only_writes_new_keys = |point: &Point| {
+            point.key_distribution == KeyDistribution::Fresh && point.mix.read_fraction() == 0.0
+        };
+        if self.parameters.contains_key("keys") && complete.iter().all(only_writes_new_keys) {
+            notes.push(
+                "with the key distribution fresh, each write has a new key, and keys applies only to reads"
+                    .into(),
+            );
+        }
         points.append(&mut complete);
-        Ok(notes_on_sizes(&refused))
+        Ok(notes)
     }
 
     /// The points in the order of the keys. The last key varies fastest, but a system's options, its leader's site and the loss of each site
