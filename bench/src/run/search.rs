@@ -2,7 +2,10 @@
 //! searches measure the same rates.
 //!
 //! At a higher rate more operations share each disk sync, so the latency may be lower again. If only the latency of a rate is too
-//! high, the search therefore tries the doubled rate before it bisects. In the first round, a rate that fails is measured again, so that
+//! high, the search therefore tries the doubled rate before it bisects. While no rate has passed, it goes on upwards for as long
+//! as the rates are late but answered, and only then tries lower ones.
+//!
+//! In the first round, a rate that fails is measured again, so that
 //! one stall does not end the search far too low. Later rounds begin at the capacity that the last one found, and measure each rate once.
 //!
 //! A gentle search is for a cluster that has other clients. It offers a higher rate only after one that passed, and never again a rate at
@@ -49,6 +52,11 @@ pub struct Search {
     again: bool,
     /// The step beyond the failed one that is tried once.
     beyond: Option<usize>,
+    /// Whether it looks above a late rate while none has passed. One that begins near a known capacity does not.
+    looks_upwards: bool,
+    /// Of the steps that failed before any passed: the highest that was late but answered, and the lowest of the others.
+    late: Option<usize>,
+    overloaded: Option<usize>,
     /// Whether a rate that fails is measured again.
     tries_twice: bool,
     /// The lowest step that must not be measured.
@@ -67,6 +75,9 @@ impl Default for Search {
             failed: None,
             again: false,
             beyond: None,
+            looks_upwards: true,
+            late: None,
+            overloaded: None,
             tries_twice: true,
             end: LAST + 1,
             is_gentle: false,
@@ -122,6 +133,7 @@ impl Search {
         Self {
             first: step.min(end.saturating_sub(1)),
             stride,
+            looks_upwards: stride == CLIMB && !is_gentle,
             end,
             is_gentle,
             tries_twice,
@@ -153,14 +165,21 @@ impl Search {
         self.has_lost_leader
     }
 
+    /// Whether no rate has passed, and a higher one than those that were late but answered was not tried for the cluster's sake.
+    pub(super) const fn has_spared_higher_rates(&self) -> bool {
+        self.is_gentle && self.passed.is_none() && self.late.is_some() && !self.has_lost_leader
+    }
+
     /// Takes the result of the next rate.
     pub fn note(&mut self, cell: &Cell, objective: Objective) {
         let Some(step) = self.step() else { return };
         let answered = cell.throughput_per_s.unwrap_or(0.0) / cell.offered_per_s.unwrap_or(1.0);
         let obstacle = Obstacle::of(cell, objective);
         if self.beyond.take().is_some() {
-            if obstacle.is_none() {
-                (self.passed, self.failed) = (Some(step), None);
+            match obstacle {
+                None => (self.passed, self.failed) = (Some(step), self.overloaded.filter(|it| *it > step)),
+                Some(obstacle) if self.passed.is_none() => self.look_above(step, obstacle, answered),
+                Some(_) => {}
             }
             return;
         }
@@ -184,10 +203,31 @@ impl Search {
                 let may_recover =
                     !self.is_gentle && self.first == FIRST && climbs && is_late && step + CLIMB < self.end;
                 self.beyond = may_recover.then_some(step + CLIMB);
+                if self.passed.is_none() {
+                    self.look_above(step, obstacle, answered);
+                }
                 (self.failed, self.again) = (Some(step), false);
                 self.lengthen_stride(step);
             }
         }
+    }
+
+    /// Takes a failure before any rate has passed, and chooses a step above the late ones: the doubled rate, or the middle of the
+    /// gap to the lowest rate that was not answered.
+    fn look_above(&mut self, step: usize, obstacle: Obstacle, answered: f64) {
+        // Answers that come in bursts can also make the throughput unsteady.
+        let is_late = matches!(obstacle, Obstacle::Latency | Obstacle::HostMachine | Obstacle::Goodput);
+        if is_late && answered >= CLEAR_FAILURE {
+            self.late = self.late.max(Some(step));
+        } else {
+            self.overloaded = Some(self.overloaded.map_or(step, |lowest| lowest.min(step)));
+        }
+        let Some(late) = self.late.filter(|_| self.looks_upwards) else { return };
+        let next = match self.overloaded {
+            Some(overloaded) => usize::midpoint(late, overloaded),
+            None => (self.end - 1).min(late + CLIMB),
+        };
+        self.beyond = (next > late).then_some(next);
     }
 
     /// The first rate of a later round says only in which direction to look.
@@ -287,6 +327,48 @@ mod tests {
             search.note(&cell, Objective::default());
         }
         assert_eq!(search.passed_per_s(), Some(100_000.0));
+    }
+
+    /// Searches a system that is late below a rate, and answers at most its capacity. Returns the rates that were offered.
+    fn finish_batching(search: &mut Search, prompt_per_s: f64, capacity_per_s: f64) -> Vec<f64> {
+        let mut rates = Vec::new();
+        while let Some((rate_per_s, _)) = search.next() {
+            let cell = measured(rate_per_s, if rate_per_s < prompt_per_s { 0.0 } else { capacity_per_s });
+            search.note(
+                &Cell { throughput_per_s: Some(rate_per_s.min(capacity_per_s)), ..cell },
+                Objective::default(),
+            );
+            rates.push(rate_per_s);
+        }
+        rates
+    }
+
+    #[test]
+    fn a_search_looks_above_rates_that_are_late_but_answered() {
+        for (prompt_per_s, capacity_per_s, max_per_s, found_per_s) in [
+            (1_200.0, 1e6, Some(4_000.0), Some(4_000.0)),
+            (2_500.0, 1e6, Some(3_000.0), Some(2_800.0)),
+            (30e3, 100e3, None, Some(100e3)),
+            (2_400.0, 3_200.0, None, Some(3_150.0)),
+            (600.0, 800.0, None, Some(800.0)),
+            (0.0, 950.0, None, Some(900.0)),
+            (f64::MAX, 50e3, None, None),
+        ] {
+            let mut search = Search::new(max_per_s, false);
+            let rates = finish_batching(&mut search, prompt_per_s, capacity_per_s);
+            assert_eq!(search.passed_per_s(), found_per_s, "{rates:?}");
+            assert!(
+                rates.len() < 25 && rates.iter().all(|rate| *rate <= max_per_s.unwrap_or(f64::MAX)),
+                "{rates:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_gentle_search_spares_the_rates_above_a_late_one() {
+        let mut search = Search::new(None, true);
+        let rates = finish_batching(&mut search, 1_200.0, 1e6);
+        assert!(search.has_spared_higher_rates() && rates.iter().all(|rate| *rate <= 1_000.0), "{rates:?}");
     }
 
     #[test]

@@ -29,6 +29,13 @@ impl Runner<'_, '_> {
         let mut searches = Vec::from_iter(jobs.into_iter().map(begin));
         self.search(&mut searches)?;
         for (job, search) in searches {
+            if search.has_spared_higher_rates() {
+                self.results.remark(format!(
+                    "{} {}: the low rates were answered, but too late. No higher rate was tried, because the cluster has other clients. \
+                     A system that batches can be quicker at a higher rate: measure one with qlab run --load open:RATE",
+                    job.point.system, job.point.cell
+                ));
+            }
             self.overload(&job, &search)?;
             self.searches.insert(job.slot.point, search);
             self.results.progress.inc(1);

@@ -54,3 +54,10 @@ fn saturate_stays_below_a_closed_loop_that_cost_the_leader() {
         ran.cells().iter().map(|cell| qlab_report::internal::Extras::of(cell).outstanding).collect();
     assert_eq!(outstanding, [Some(32), Some(16)]);
 }
+
+#[test]
+fn a_search_says_that_it_has_not_looked_above_late_rates() {
+    let ran = Script::steady().run(&plan("--load capacity:p99=500us"));
+    assert_eq!(highest_rate(&ran), 1_000.0);
+    ran.assert_remark("No higher rate was tried");
+}

@@ -29,11 +29,14 @@ struct Window {
 
 impl Boundary {
     /// `None` unless a window has passed and another has failed. A short window counts only above all confirmations of its round.
+    /// Failures below the lowest rate that passed do not count: a system that batches is late at low rates.
     pub(super) fn of(cells: &[&Cell], objective: Objective) -> Option<Self> {
         let confirmations = cells.iter().filter(|cell| is_confirmation(cell));
         let confirmed_per_s = confirmations.filter_map(|cell| cell.offered_per_s).reduce(f64::max);
+        let passes = cells.iter().filter(|cell| Obstacle::of(cell, objective).is_none());
+        let lowest_per_s = passes.filter_map(|cell| cell.offered_per_s).reduce(f64::min);
         let mut windows = Vec::new();
-        for cell in cells {
+        for cell in cells.iter().filter(|cell| cell.offered_per_s >= lowest_per_s) {
             let obstacle = Obstacle::of(cell, objective);
             let counts = is_confirmation(cell) || cell.offered_per_s > confirmed_per_s;
             if counts && obstacle != Some(Obstacle::Unchecked) {
@@ -122,5 +125,13 @@ mod tests {
         assert_eq!(interval(&[1000.0; 4]), Some([1000.0, 1100.0, 1210.0]));
         // The logarithms have a standard error of ln 2 / √3, and t is 4.3027.
         assert_eq!(interval(&[500.0, 1000.0, 2000.0]), Some([197.0, 1100.0, 6154.0]));
+    }
+
+    #[test]
+    fn rates_that_are_late_below_all_that_pass_do_not_move_the_boundary() {
+        let cells =
+            [(1e3, 99), (1e3, 99), (2e3, 99), (4e3, 1), (4.84e3, 99)].map(|(per_s, ms)| searched(per_s, ms));
+        let boundary = capacities(&cells)[0].searches[0].boundary.unwrap();
+        assert_eq!(boundary.value.exp().round(), 4_400.0);
     }
 }
