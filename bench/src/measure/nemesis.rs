@@ -10,16 +10,19 @@
 //! A fault strikes a replica with all its groups.
 //!
 //! Faults may overlap. So no fault undoes anything: after each beginning and end, the cluster is given the sum of those that last.
-//! In that sum, delays add up, and a replica stays down until the last of its kills ends.
+//! In that sum, delays add up, and a replica stays down until the last of its kills ends. A fault that can have no effect
+//! at any moment, such as the pause of a dead replica, is missed too.
 //!
 //! | module | what it holds |
 //! |---|---|
 //! | `strike` | the course of one fault, and what it asks for |
 //! | `roles` | the leader and the follower of a moment |
+//! | `reach` | whether a fault can have an effect |
 //! | `processes` | kills, pauses and restarts |
 //! | `voters` | changes of the voters |
 
 mod processes;
+mod reach;
 mod roles;
 mod strike;
 mod voters;
@@ -31,6 +34,7 @@ use qlab_host::control::{Order, Status};
 use qlab_loadgen::clock::{monotonic_ns, nanoseconds};
 
 use self::processes::Processes;
+use self::reach::Reach;
 use self::roles::Roles;
 pub use self::roles::leaders;
 use self::strike::Damage;
@@ -53,8 +57,8 @@ pub struct Nemesis {
     begun_ns: Option<u64>,
     /// The time in which an order reaches the replicas.
     delay: Duration,
-    /// Whether a probe asks the replicas before each fault.
-    has_probe: bool,
+    /// Whether the caller asks the replicas before a fault.
+    is_watched: bool,
     /// Whether the system has a leader.
     has_leader: bool,
     /// Whether its replicas lead in turn.
@@ -91,7 +95,7 @@ impl Nemesis {
         Self {
             begun_ns: None,
             delay: Duration::ZERO,
-            has_probe: false,
+            is_watched: false,
             has_leader,
             rotates_leader: false,
             has_one_leader: has_leader,
@@ -112,11 +116,12 @@ impl Nemesis {
             Self::new(&trial.faults(), trial.point.replicas as usize, trial.point.system.has_leader());
         (nemesis.rotates_leader, nemesis.has_one_leader) =
             (trial.point.rotates_leader(), trial.point.has_one_leader());
-        (nemesis.delay, nemesis.has_probe) =
-            (trial.control_round_trip() / 2, trial.point.workload().probe().is_some());
+        nemesis.delay = trial.control_round_trip() / 2;
+        nemesis.is_watched = trial.point.workload().probe().is_some();
         for (strike, _) in &mut nemesis.strikes {
             if let (Kind::LoseSite(site), Some(placement)) = (strike.fault.kind, &trial.point.placement) {
                 strike.victims = placement.replicas_at(site);
+                strike.stopped_clients = placement.clients_at(site);
             }
         }
         nemesis
@@ -135,6 +140,7 @@ impl Nemesis {
         for (strike, _) in self.strikes.iter_mut().filter(|(strike, _)| strike.fault.kind == Kind::Overload) {
             let at = |time: Duration| now_ns + u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
             (strike.at_ns, strike.until_ns) = (Some(at(strike.fault.start)), Some(at(strike.fault.end())));
+            strike.has_effect = true;
         }
     }
 
@@ -145,6 +151,7 @@ impl Nemesis {
             let is_late = self.is_due(fault.end());
             if is_late && phase == Phase::Pending && fault.kind.kills() {
                 self.try_strike(number, cluster)?;
+                self.note_effects();
             }
             self.try_end(number, is_late, cluster)?;
         }
@@ -155,6 +162,7 @@ impl Nemesis {
                 self.try_strike(number, cluster)?;
             }
         }
+        self.note_effects();
         Ok(self.next())
     }
 
@@ -197,7 +205,31 @@ impl Nemesis {
 
     /// The course of each fault, in the order of their times.
     pub fn into_strikes(self) -> Vec<Strike> {
-        self.strikes.into_iter().map(|(strike, _)| strike).collect()
+        let course = |(strike, _): (Strike, Phase)| {
+            if strike.has_effect { strike } else { Strike::planned(strike.fault) }
+        };
+        self.strikes.into_iter().map(course).collect()
+    }
+
+    /// Notes which of the lasting faults can have an effect now.
+    fn note_effects(&mut self) {
+        let mut reach = Reach {
+            processes: &self.processes,
+            members: self.voters.nodes.clone(),
+            others: Damage::default(),
+        };
+        let lasting = self.strikes.iter_mut().filter(|(_, phase)| matches!(phase, Phase::Lasting { .. }));
+        let (effective, others): (Vec<_>, Vec<_>) =
+            lasting.map(|(strike, _)| strike).partition(|it| it.has_effect);
+        for strike in effective.into_iter().chain(others) {
+            strike.has_effect = strike.has_effect || reach.has(strike);
+            if strike.has_effect {
+                strike.add_to(&mut reach.others);
+            }
+            if let Kind::Change(_) = strike.fault.kind {
+                reach.members.extend(&strike.victims);
+            }
+        }
     }
 
     /// Begins a fault, unless a role that it names is vacant or an earlier change is not complete.
@@ -318,7 +350,7 @@ impl Nemesis {
 
     /// When the questions begin that a fault needs before it strikes. They wait for the faults that end before it.
     fn aiming_time(&self, strike: &Strike) -> Duration {
-        let questions = u32::from(self.has_probe) + u32::from(needs_statuses(strike.fault.kind));
+        let questions = u32::from(self.is_watched) + u32::from(needs_statuses(strike.fault.kind));
         let earlier_ends =
             self.strikes.iter().map(|(it, _)| it.fault.end()).filter(|end| *end <= strike.fault.start);
         earlier_ends.fold(strike.fault.start.saturating_sub(2 * questions * self.delay), Duration::max)

@@ -73,7 +73,9 @@ fn interruption(plan: &Plan, cells: &[Cell]) -> String {
 pub(super) fn idle_faults(point: &Point, row: &Cell) -> Vec<String> {
     let reason = |(fault, effect): (&Fault, &FaultEffect)| {
         if !internal::has_struck(effect, row) {
-            return Some(format!("{fault} never struck, because it had no victim or the host stood still"));
+            return Some(format!(
+                "{fault} never struck, because it had no victim, other faults had already stopped or cut off its victim, or the host stood still"
+            ));
         }
         // Other faults leave a state behind, which later operations meet.
         let passes = fault.kind.needs_links()

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::predict::{FAST, predict};
+use crate::predict::{FAST, predict, predict_in};
 use crate::{cells, list, qlab_in, run, run_until, temp_dir};
 
 const LOAD: &str = "--load open:300 --keys 50 --read-fraction 0.5 --connections 4 --warmup 0s";
@@ -67,11 +67,58 @@ fn raft_replaces_a_leader_whose_messages_reach_only_one_of_three_followers() {
 #[test]
 fn a_fault_that_ends_does_not_undo_one_that_lasts() {
     // Replica 0 is cut off, also after its restart, and replica 1 is down until the later of its kills ends. So there is no majority.
-    let faults = "partition:0@500ms/2500ms,kill:0@600ms/100ms,kill:1@700ms/300ms,pause:1@800ms/100ms,kill:1@900ms/2100ms";
+    let faults = "partition:0@500ms/2500ms,kill:0@600ms/100ms,kill:1@700ms/300ms,pause:2@800ms/100ms,kill:1@900ms/2100ms";
     let cells = predict(FAST, &format!("--system abd {LOAD} --faults {faults} --measure 3500ms"));
     let faults = faults_of(&cells[0]);
     assert!(faults[0]["unavailable_ns"].as_u64() > Some(2_000_000_000), "{faults:?}");
     assert!(faults[2]["until_ns"].as_u64() >= Some(3_000_000_000), "{faults:?}");
+}
+
+#[test]
+fn a_fault_that_can_have_no_effect_is_not_tested() {
+    let sites = "--sites virginia+ireland+tokyo";
+    for (flags, others, idle) in [
+        ("", "kill:2@500ms/900ms", "pause:2@700ms/200ms"),
+        ("", "kill:2@500ms/900ms", "kill:2@700ms/200ms"),
+        ("", "kill:2@500ms/900ms", "partition:2@700ms/700ms"),
+        ("", "kill:2@500ms/900ms", "cut:leader-2@700ms/200ms"),
+        ("", "kill-leader@500ms/900ms", "slow-disk:0:50ms@700ms/200ms"),
+        ("", "kill:1@500ms/900ms,kill:2@500ms/900ms", "partition:0@700ms/200ms"),
+        ("", "kill:2@500ms/900ms", "pause:2@500ms/200ms"),
+        ("", "pause:2@500ms/900ms", "pause:2@700ms/200ms"),
+        ("", "pause:2@500ms/900ms", "cut-one-way:0-2@700ms/200ms"),
+        ("", "partition:2@500ms/900ms", "cut:0-2@700ms/200ms"),
+        ("", "kill-all@500ms/900ms", "loss@700ms/200ms"),
+        ("", "kill-all@500ms/900ms", "power-loss@700ms/200ms"),
+        ("", "grow@1s/400ms", "kill:3@500ms/200ms"),
+        (sites, "lose-site:tokyo@500ms/900ms", "pause:2@700ms/200ms"),
+        (sites, "kill:2@500ms/900ms", "lose-site:tokyo@700ms/200ms"),
+    ] {
+        let flags = format!(
+            "--system raft {flags} --load open:100 --warmup 100ms --measure 2500ms --faults {idle},{others}"
+        );
+        let printed = predict_in(temp_dir().path(), FAST, &flags).exits(3).json();
+        let untested = Vec::from_iter(list(&printed["untested"]).iter().map(|it| it.as_str().unwrap()));
+        let never_struck = Vec::from_iter(untested.iter().filter(|it| it.contains("never struck")));
+        assert!(never_struck.len() == 1 && never_struck[0].contains(idle), "{flags}: {untested:?}");
+    }
+}
+
+#[test]
+fn a_fault_that_outlasts_the_kill_of_its_victim_is_tested() {
+    for fault in ["pause:2", "partition:2", "kill:2"] {
+        let flags =
+            format!("--system raft {LOAD} --faults kill:2@500ms/500ms,{fault}@700ms/900ms --measure 2500ms");
+        assert_eq!(faults_of(&predict(FAST, &flags)[0]).len(), 2);
+    }
+}
+
+#[test]
+fn every_fault_of_a_random_schedule_strikes() {
+    for seed in 0..12 {
+        let flags = format!("--system abd --load open:100 --warmup 0s --faults random:{seed}");
+        assert!(faults_of(&predict(FAST, &flags)[0]).len() > 1);
+    }
 }
 
 #[test]

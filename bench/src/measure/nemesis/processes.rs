@@ -54,6 +54,11 @@ impl Processes {
         self.0.get(node).is_none_or(|state| matches!(state, State::Serving | State::Paused))
     }
 
+    /// Whether it is up and not paused.
+    pub(super) fn is_serving(&self, node: usize) -> bool {
+        self.0.get(node).is_none_or(|state| *state == State::Serving)
+    }
+
     pub(super) fn is_any_restarting(&self) -> bool {
         self.0.contains(&State::Restarting)
     }

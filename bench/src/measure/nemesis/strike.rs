@@ -30,6 +30,10 @@ pub struct Strike {
     pub until_ns: Option<u64>,
     /// The groups whose leadership a transfer takes from its victim.
     pub(super) handed_over: Vec<u16>,
+    /// The sites of the clients that it stops, by their places.
+    pub(super) stopped_clients: Vec<usize>,
+    /// Whether it could have an effect at some moment.
+    pub(super) has_effect: bool,
     /// The senders and receivers of the links that it cuts.
     cut: Vec<(usize, usize)>,
 }
@@ -39,6 +43,7 @@ pub struct Strike {
 pub(super) struct Damage {
     pub(super) killed: BTreeSet<usize>,
     pub(super) paused: BTreeSet<usize>,
+    pub(super) stopped_clients: BTreeSet<usize>,
     pub(super) disturbance: Disturbance,
 }
 
@@ -55,6 +60,8 @@ impl Strike {
             caught_up_ns: None,
             until_ns: None,
             handed_over: Vec::new(),
+            stopped_clients: Vec::new(),
+            has_effect: false,
             cut: Vec::new(),
         }
     }
@@ -100,6 +107,7 @@ impl Strike {
     /// Adds what this fault asks for. Losses are independent, and delays add up.
     pub(super) fn add_to(&self, damage: &mut Damage) {
         let (kind, disturbance) = (self.fault.kind, &mut damage.disturbance);
+        damage.stopped_clients.extend(&self.stopped_clients);
         disturbance.cut.extend(&self.cut);
         if !matches!(kind, Kind::CutOneWay(..)) {
             disturbance.cut.extend(self.cut.iter().map(|(from, to)| (*to, *from)));
@@ -163,7 +171,7 @@ mod tests {
 
     #[test]
     fn faults_that_overlap_add_up() {
-        let Damage { killed, paused, disturbance } = damage(
+        let Damage { killed, paused, disturbance, .. } = damage(
             "kill-majority@1s,pause:0@1s,loss:50%@1s,loss:50%@1s,delay@1s,delay:5ms@1s,slow-disk:2s@1s",
         );
         assert_eq!((killed, paused), ([1, 2, 3].into(), [0].into()));

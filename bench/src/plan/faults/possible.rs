@@ -127,6 +127,9 @@ impl Point {
             _ if kind.kills() && self.durability == Durability::Memory && self.has("durability") => {
                 "a replica with durability memory cannot be killed, because its state would be lost"
             }
+            Kind::SlowDisk(..) if self.durability == Durability::Memory => {
+                "a replica with durability memory has no disk to slow down"
+            }
             _ => return None,
         })
     }
@@ -238,6 +241,7 @@ mod tests {
             ("system = \"etcd\"", "power-loss@1s", "cannot disturb the links, disks and elections of etcd"),
             ("system = \"unreplicated\"", "partition:0@1s", "which has no other replica"),
             ("durability = \"memory\"", "power-loss@1s", "durability memory cannot be killed"),
+            ("durability = \"memory\"", "slow-disk@1s", "has no disk to slow down"),
             ("", "shrink@1s,shrink@2s,shrink@3s", "shrink@3s/1s finds one voter and no follower"),
             (
                 "",

@@ -1,5 +1,6 @@
 //! Schedules that a seed draws: `random`, or `random:7` for a seed other than the plan's.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use qlab_report::Durability;
@@ -24,6 +25,9 @@ const STEPS_PER_FAULT: u64 = 7;
 
 /// For this time after a fault, no other one names a role: it might find no leader, and be missed.
 const ELECTION_TIME: Duration = Duration::from_millis(500);
+
+/// For this time after a kill, its victims may still be restarting.
+const RESTART_TIME: Duration = Duration::from_millis(200);
 
 /// A request for a random schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,10 +92,18 @@ impl Random {
             kinds.retain(|kind| {
                 suits(*kind, point) && !(may_lack_leader && point.system.has_leader() && kind.has_roles())
             });
-            let kind = *kinds
-                .choose(&mut chance)
-                .ok_or_else(|| format!("faults: {} can take no random fault", point.system))?;
-            faults.push(Fault { kind, start, duration });
+            if kinds.is_empty() {
+                return Err(format!("faults: {} can take no random fault", point.system));
+            }
+            // Any kind may be without effect, as while all replicas are down. The schedule then has one fault less.
+            while let Some(&kind) = kinds.choose(&mut chance) {
+                faults.push(Fault { kind, start, duration });
+                if (0..faults.len()).all(|place| has_effect(&faults, place, point.replicas as usize)) {
+                    break;
+                }
+                faults.pop();
+                kinds.retain(|other| *other != kind);
+            }
         }
         Ok(Schedule { faults })
     }
@@ -104,6 +116,50 @@ fn suits(kind: Kind, point: &Point) -> bool {
     point.refusal_of(kind, point.replicas).is_none()
         && !loses_writes
         && !(kind.kills() && point.system.is_routed())
+}
+
+/// Whether the fault at this place can have an effect in one of its steps, whichever replicas have the roles.
+fn has_effect(faults: &[Fault], place: usize, replicas: usize) -> bool {
+    let Fault { kind, start, .. } = faults[place];
+    let cuts = |kind: Kind| kind.is_cut() || matches!(kind, Kind::Partition(_));
+    let has_effect_at = |time: Duration| {
+        // The replicas that may be stopped: by their numbers, and so many unknown ones.
+        let (mut named, mut unknown) = (BTreeSet::new(), 0);
+        for (other_place, other) in faults.iter().enumerate().filter(|(other, _)| *other != place) {
+            let restart = if other.kind.kills() && !kind.kills() { RESTART_TIME } else { Duration::ZERO };
+            if !(other.start..other.end() + restart).contains(&time) {
+                continue;
+            }
+            let is_earlier = other_place < place;
+            match other.kind {
+                other if cuts(other) && cuts(kind) && is_earlier => return false,
+                // A kill also ends a paused replica.
+                Kind::Pause(_) if kind.kills() => {}
+                _ if kind.kills() && !is_earlier => {}
+                Kind::Kill(Victim::Replica(number)) | Kind::Pause(Victim::Replica(number)) => {
+                    _ = named.insert(number)
+                }
+                Kind::Kill(_) | Kind::Pause(_) => unknown += 1,
+                Kind::KillMajority => unknown += replicas / 2 + 1,
+                Kind::KillAll | Kind::PowerLoss => unknown += replicas,
+                _ => {}
+            }
+        }
+        let stopped = named.len() + unknown;
+        let runs = |victim| match victim {
+            Victim::Replica(number) => unknown == 0 && !named.contains(&number),
+            Victim::Leader | Victim::Follower => stopped == 0,
+        };
+        let needed = match kind {
+            Kind::KillMajority => replicas - replicas / 2,
+            Kind::Partition(_) => 2,
+            Kind::Transfer => replicas,
+            _ => 1,
+        };
+        kind.victims().all(runs) && stopped + needed <= replicas
+    };
+    let steps = (0..).map(|step| start + Duration::from_millis(STEP_MS * step));
+    steps.take_while(|time| *time < faults[place].end()).any(has_effect_at)
 }
 
 /// One fault of each kind that leaves the voters and the load as they are.
