@@ -11,6 +11,7 @@
 //! | [`conditions`] | the clocks and the other programs of the host machines |
 //! | [`live`] | what is shown of a measurement while it runs |
 //! | `watcher` | everything that acts on the cluster or reads it while the load runs |
+//! | `leaders` | whether the planned replicas have led |
 //! | `evidence` | the answers without which a verdict could not fail |
 //! | [`row`], [`validity`] | its row, and the doubts about it |
 //! | `busiest` | the highest use of a group, a process, a machine, a journal and a link |
@@ -25,6 +26,7 @@ pub mod effects;
 mod evidence;
 pub mod expected;
 pub mod generators;
+pub(crate) mod leaders;
 pub mod live;
 pub mod load;
 pub mod nemesis;
@@ -53,6 +55,7 @@ use tokio::sync::watch;
 
 use self::conditions::{ConditionWatch, Conditions};
 use self::generators::{Gathered, Generators, Loaded, gather};
+use self::leaders::WrongLeader;
 use self::live::Live;
 use self::nemesis::Strike;
 use self::probes::spread::visibility::Visibility;
@@ -94,6 +97,8 @@ pub struct Measurement {
     pub strikes: Vec<Strike>,
     /// The leader of each group at the end; none if nothing needs them, or if no leader lasts.
     pub(crate) leaders: Vec<Option<usize>>,
+    /// Set if another replica than the planned one has led before the first fault.
+    pub(crate) wrong_leader: Option<WrongLeader>,
     /// The verdict on correctness.
     pub judgement: Judgement,
     /// How fresh reads were where they may be stale; the costs of repair are in `window`.
@@ -212,7 +217,7 @@ fn carry_out(
         let why_full = if is_judged_meanwhile { "the judge could not keep up" } else { "no more fit" };
         remarks.push(format!("the load ended early with {operations} operations in memory: {why_full}"));
     }
-    let Concluded { findings, memory_peaks, mut strikes, probe, condition_watch } =
+    let Concluded { findings, memory_peaks, mut strikes, wrong_leader, probe, condition_watch } =
         watcher.conclude(&mut *cluster, &mut outcome)?;
     let Findings { mut judgement, freshness, visible_ns, remark } = findings;
     remarks.extend(remark.filter(|_| point.objective.is_none()));
@@ -268,6 +273,7 @@ fn carry_out(
         probed_stolen_share,
         strikes,
         leaders,
+        wrong_leader,
         judgement,
         freshness,
         probe_clock_error: probed.typical_ns.and_then(|time_ns| conditions.clock_error_share(time_ns)),

@@ -78,8 +78,8 @@ pub struct Summary {
     pub cells: Vec<Cell>,
     /// Each miss of an objective, in words.
     pub misses: Vec<String>,
-    /// Each fault that has tested nothing, in words.
-    pub(crate) idle_faults: Vec<String>,
+    /// Each fault that has tested nothing, and each measurement without a row, in words.
+    pub(crate) untested: Vec<String>,
     /// `None` unless the plan wants one.
     pub(crate) precision: Option<Precision>,
     /// Whether the user interrupted it.
@@ -191,8 +191,8 @@ fn finish(
         console::note(format!("the page of the run could not be written: {error}"));
     }
     let Some(failure) = failure else {
-        let (misses, idle_faults) = (carried.misses, carried.idle_faults);
-        return Ok(Summary { run_dir: kept?, cells, misses, idle_faults, precision, interrupted });
+        let (misses, untested) = (carried.misses, carried.untested);
+        return Ok(Summary { run_dir: kept?, cells, misses, untested, precision, interrupted });
     };
     let mut lines = vec![format!("{failure:#}")];
     if let Ok(dir) = kept

@@ -23,6 +23,8 @@ pub struct Trial<'a> {
     pub plan: &'a Plan,
     /// The place of the measurement in the plan.
     pub slot: Slot,
+    /// How often it was made before with another leader than the planned one. The replicas of each repeat draw other timeouts.
+    pub(crate) repeats: u32,
     /// The point to measure.
     pub point: &'a Point,
     /// The program whose processes are the replicas: this one.
@@ -44,6 +46,20 @@ impl Trial<'_> {
     /// Seed of all random choices. It is equal for the systems of a cell within a round, so that all of them get the same tape.
     pub fn seed(&self) -> u64 {
         self.plan.seed.wrapping_add(u64::from(self.slot.round))
+    }
+
+    /// The replica that is to lead each group; none if it does not matter which replica leads, or if qlab cannot choose it.
+    pub(crate) fn planned_leaders(&self) -> Vec<u16> {
+        let point = self.point;
+        let do_places_differ = point.placement.is_some()
+            || self.handicap.is_some()
+            || self.model.is_some_and(|model| model.blueprint.has_unequal_places());
+        let is_planned = point.has_lasting_leaders() && point.system.capabilities().instructions;
+        if !is_planned || !do_places_differ && point.groups == 1 {
+            return Vec::new();
+        }
+        let leader = |group: u16| if point.spreads_leaders() { group % point.replicas as u16 } else { 0 };
+        (0..point.groups).map(leader).collect()
     }
 
     /// Place of a replica's host machine in `hosts`; `None` if everything runs on this one.

@@ -117,7 +117,7 @@ impl Nemesis {
         (nemesis.rotates_leader, nemesis.has_one_leader) =
             (trial.point.rotates_leader(), trial.point.has_one_leader());
         nemesis.delay = trial.control_round_trip() / 2;
-        nemesis.is_watched = trial.point.workload().probe().is_some();
+        nemesis.is_watched = trial.point.workload().probe().is_some() || !trial.planned_leaders().is_empty();
         for (strike, _) in &mut nemesis.strikes {
             if let (Kind::LoseSite(site), Some(placement)) = (strike.fault.kind, &trial.point.placement) {
                 strike.victims = placement.replicas_at(site);
@@ -132,6 +132,11 @@ impl Nemesis {
         self.strikes
             .iter()
             .any(|(strike, phase)| *phase == Phase::Pending && self.is_due(self.aiming_time(strike)))
+    }
+
+    /// Whether a fault has begun.
+    pub(super) fn has_struck(&self) -> bool {
+        self.strikes.iter().any(|(strike, _)| strike.at_ns.is_some_and(|at_ns| at_ns <= self.arrival_ns()))
     }
 
     /// The measured window begins: the times of faults count from here.

@@ -61,6 +61,7 @@ fn simulate_with_any_verdict(warmup: &str, cluster: &str, seed: u64, measure: &s
     let trial = Trial {
         plan: &plan,
         slot: Slot { round: 1, point: 0 },
+        repeats: 0,
         point: &plan.points[0],
         program: Path::new(""),
         dir: dir.path().join("replicas"),

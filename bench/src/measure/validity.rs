@@ -325,6 +325,7 @@ mod tests {
         Measurement {
             memory_peaks: Vec::new(),
             leaders: Vec::new(),
+            wrong_leader: None,
             prediction: None,
             window: window::Window { length: Duration::from_nanos(window.len_ns()), ..Default::default() },
             by_site: Vec::new(),

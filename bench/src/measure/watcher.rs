@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use super::conditions::ConditionWatch;
 use super::generators::WATCH_INTERVAL;
+use super::leaders::{LeaderWatch, WrongLeader};
 use super::live::{Live, State};
 use super::nemesis::{self, Nemesis, Strike};
 use super::probes::{self, Probe};
@@ -26,6 +27,7 @@ const MEMORY_WINDOW_MIN: Duration = Duration::from_secs(60);
 pub(super) struct Watcher<'a> {
     trial: &'a Trial<'a>,
     nemesis: Nemesis,
+    leader_watch: LeaderWatch,
     check: Box<dyn Check>,
     probe: Option<Box<dyn Probe>>,
     /// A probe of the caller, which keeps what it finds.
@@ -48,6 +50,7 @@ pub(super) struct Concluded {
     pub(super) findings: Findings,
     pub(super) memory_peaks: Vec<(Duration, u64)>,
     pub(super) strikes: Vec<Strike>,
+    pub(super) wrong_leader: Option<WrongLeader>,
     pub(super) probe: Option<Box<dyn Probe>>,
     pub(super) condition_watch: ConditionWatch,
 }
@@ -97,6 +100,7 @@ impl<'a> Watcher<'a> {
         Self {
             trial,
             nemesis,
+            leader_watch: LeaderWatch::of(trial),
             check,
             probe,
             observer: None,
@@ -155,8 +159,11 @@ impl<'a> Watcher<'a> {
             self.on_moment(cluster, moment, now_ns)?;
         }
         next = next.min(self.settle(cluster)?);
-        if let Some(probe) = self.probe.as_mut().filter(|_| self.nemesis.is_about_to_strike()) {
-            probe.before_strike(cluster)?;
+        if self.nemesis.is_about_to_strike() {
+            if let Some(probe) = &mut self.probe {
+                probe.before_strike(cluster)?;
+            }
+            self.end_leader_watch(cluster)?;
         }
         Ok(self.nemesis.act(cluster)?.map_or(next, |due| due.min(next)))
     }
@@ -182,7 +189,7 @@ impl<'a> Watcher<'a> {
         if let Some(observer) = &mut self.observer {
             observer.conclude(cluster, self.trial)?;
         }
-        let Self { trial, nemesis, check, probe, condition_watch, memory_peaks, .. } = self;
+        let Self { trial, nemesis, leader_watch, check, probe, condition_watch, memory_peaks, .. } = self;
         let findings = check.finish(
             outcome,
             &mut Checked { cluster, nemesis: &nemesis, clocks: &condition_watch.clocks, trial },
@@ -192,7 +199,14 @@ impl<'a> Watcher<'a> {
             Err(_) if findings.judgement.verdict == Verdict::Violated => None,
             probed => probed.map(|()| probe)?,
         };
-        Ok(Concluded { findings, memory_peaks, strikes: nemesis.into_strikes(), probe, condition_watch })
+        Ok(Concluded {
+            findings,
+            memory_peaks,
+            strikes: nemesis.into_strikes(),
+            wrong_leader: leader_watch.wrong,
+            probe,
+            condition_watch,
+        })
     }
 
     fn on_moment(&mut self, cluster: &mut dyn Cluster, moment: Moment, now_ns: u64) -> anyhow::Result<()> {
@@ -203,6 +217,7 @@ impl<'a> Watcher<'a> {
                 self.nemesis.begin(now_ns);
                 self.edges.push(cluster.used()?);
                 cluster.note_edge();
+                self.leader_watch.begin(cluster)?;
             }
             Moment::MeasureEnd => {
                 self.condition_watch.end(cluster)?;
@@ -210,6 +225,7 @@ impl<'a> Watcher<'a> {
                 self.offer(cluster, Instruction::WaitForAll)?;
                 self.edges.push(cluster.used()?);
                 cluster.note_edge();
+                self.end_leader_watch(cluster)?;
             }
             Moment::Progress(progress) => {
                 self.read_memory(cluster, Duration::from_nanos(progress.length_ns))?;
@@ -228,6 +244,10 @@ impl<'a> Watcher<'a> {
             Moment::Connected | Moment::Preloaded | Moment::Ready | Moment::Verified => {}
         }
         Ok(())
+    }
+
+    fn end_leader_watch(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
+        if self.nemesis.has_struck() { Ok(()) } else { self.leader_watch.end(cluster) }
     }
 
     /// Reads the peak of the largest replica, if that is due at this time of the window. Under faults, a replica may not answer.

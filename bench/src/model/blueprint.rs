@@ -84,6 +84,11 @@ impl Blueprint {
         Reader { file, text }.read(&mut blueprint).map(|()| blueprint)
     }
 
+    /// Whether its replicas can differ in their machines, or in their distances from the clients.
+    pub(crate) fn has_unequal_places(&self) -> bool {
+        !self.machines.is_empty() || self.zones > 1
+    }
+
     /// What it takes from this host machine.
     pub(crate) fn missing(&self) -> Parts {
         let mut with_replicas = self.machines.iter().filter(|machine| machine.replicas > 0);

@@ -37,7 +37,7 @@ pub(crate) struct Start {
 pub(super) struct Carried {
     pub(super) remarks: Vec<String>,
     pub(super) misses: Vec<String>,
-    pub(super) idle_faults: Vec<String>,
+    pub(super) untested: Vec<String>,
     /// The outstanding requests that `saturate` has found in the first round, by the point's place in the plan.
     pub(super) saturating: BTreeMap<usize, u32>,
     /// The places of the points whose throughput still grew when `saturate` reached the load generator's window.

@@ -47,6 +47,8 @@ pub(super) struct Clusters<'a> {
     earlier: Duration,
     since: Stopwatch,
     rest: Rest,
+    /// See [`Trial::repeats`].
+    repeats: u32,
     pub(super) dealer: Dealer,
 }
 
@@ -70,6 +72,7 @@ impl<'a> Clusters<'a> {
             earlier: results.elapsed(),
             since: Stopwatch::start(),
             rest: if model.is_some() { Rest::default() } else { Rest::at_start() },
+            repeats: 0,
             dealer: Dealer::new(plan.seed).after(results.last_cycle()),
         }
     }
@@ -86,8 +89,8 @@ impl<'a> Clusters<'a> {
         let rate =
             point.objective.and(point.load.rate_per_s()).map(|per_s| format!("-{per_s}")).unwrap_or_default();
         let dir = self.work.join(format!("{}-{}{rate}", slot.round, slot.point));
-        let Self { program, hosts, model, interrupt, .. } = *self;
-        Trial { plan, slot: *slot, point, program, dir, hosts, model, handicap: None, interrupt }
+        let Self { program, hosts, model, interrupt, repeats, .. } = *self;
+        Trial { plan, slot: *slot, repeats, point, program, dir, hosts, model, handicap: None, interrupt }
     }
 
     /// Makes the row of a measurement, and notes what it has written.
@@ -154,6 +157,10 @@ impl Measurer for Clusters<'_> {
         results: &mut Results<'_>,
     ) -> anyhow::Result<Vec<Option<Row>>> {
         self.measure_in_turns(plan, jobs, length, results)
+    }
+
+    fn set_repeats(&mut self, repeats: u32) {
+        self.repeats = repeats;
     }
 
     fn wait_for_rest(&mut self) {

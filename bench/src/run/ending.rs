@@ -24,7 +24,7 @@ impl Ending {
     pub(crate) fn of(plan: &Plan, summary: &Summary, are_systems_named: bool) -> Self {
         let Summary { cells, misses, interrupted, .. } = summary;
         let systems = BTreeSet::from_iter(plan.points.iter().map(|point| point.system.name()));
-        let mut untested = summary.idle_faults.clone();
+        let mut untested = summary.untested.clone();
         let absent = systems
             .iter()
             .filter(|system| are_systems_named && cells.iter().all(|cell| cell.system != **system));
@@ -118,7 +118,7 @@ mod tests {
             run_dir: "x".into(),
             cells: cells.to_vec(),
             misses: Vec::new(),
-            idle_faults: Vec::new(),
+            untested: Vec::new(),
             precision: None,
             interrupted: false,
         };

@@ -10,6 +10,7 @@ use qlab_report::{Cell, CellKey, LatencyRecord, Slice, Validity, Verdict};
 use qlab_transport::internal::Tuning;
 
 use crate::cluster::Seen;
+use crate::measure::leaders::WrongLeader;
 use crate::measure::saturation::Saturation;
 use crate::measure::{Measurement, row, validity};
 use crate::plan::{Point, Slot};
@@ -55,6 +56,8 @@ pub(super) struct Measured {
     pub(super) saturation: Option<Saturation>,
     /// Whether a continuous window has contradicted its turns.
     pub(super) is_unsustained: bool,
+    /// Set if another replica than the planned one has led.
+    pub(super) wrong_leader: Option<WrongLeader>,
     /// What its connections were given.
     pub(super) tuning: Tuning,
     pub(super) remarks: Vec<String>,
@@ -95,6 +98,7 @@ impl Measured {
         Self {
             remarks: [&measured.remarks[..], &seen.events, &validity::remarks(&cell, &measured)].concat(),
             misses: misses(trial, &cell, &measured.outcome.recorder),
+            wrong_leader: measured.wrong_leader,
             tuning: trial.tuning(),
             version: measured.claims.version,
             has_left_keys: measured.has_left_keys,

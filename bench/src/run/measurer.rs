@@ -25,6 +25,9 @@ pub(super) trait Measurer {
         results: &mut Results<'_>,
     ) -> anyhow::Result<Vec<Option<Row>>>;
 
+    /// Says how often the next measurements were made before with a wrong leader.
+    fn set_repeats(&mut self, repeats: u32);
+
     /// Waits until earlier measurements can no longer raise a latency.
     fn wait_for_rest(&mut self);
 

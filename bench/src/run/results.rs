@@ -35,6 +35,8 @@ pub(super) struct Results<'a> {
     /// The rows from before the run was resumed that the plan has not come to yet.
     pub(super) earlier_rows: BTreeMap<CellKey, Cell>,
     pub(super) progress: ProgressBar,
+    /// The first measurement of the present step that had a wrong leader, in words.
+    pub(super) wrong_leader: Option<String>,
     /// The name of a page, and its sections.
     violation_page: String,
     violations: Vec<qlab_checker::Section>,
@@ -99,6 +101,7 @@ impl<'a> Results<'a> {
             carried,
             elapsed,
             progress: console::progress(plan.schedule().len() as u64, rest),
+            wrong_leader: None,
             violations: Vec::new(),
         }
     }
@@ -138,15 +141,25 @@ impl<'a> Results<'a> {
     }
 
     /// Stores a row. It then fails if a cluster that already runs must get no further load.
-    pub(super) fn add(&mut self, job: &Job, mut measured: Measured) -> anyhow::Result<Row> {
+    ///
+    /// A row with sites is shown under its planned leader. If another replica has led, the row is stored only for a violation.
+    pub(super) fn add(&mut self, job: &Job, mut measured: Measured) -> anyhow::Result<Option<Row>> {
         let step = job.step();
+        self.elapsed = measured.ended;
+        if let Some(wrong) = measured.wrong_leader.map(|it| it.in_words(&job.point)) {
+            self.wrong_leader.get_or_insert(format!("{step}: {wrong}"));
+            if job.point.placement.is_some() && measured.cell.verdict != Verdict::Violated {
+                self.leave_out(job, format!("{step} has no row, because {wrong}"));
+                return Ok(None);
+            }
+            measured.remarks.push(wrong);
+        }
         if measured.is_unsustained {
             self.carried.unsustained.insert(job.slot.point);
         }
         if self.carried.unsustained.contains(&job.slot.point) {
             validity::mark(&mut measured.cell, Reason::NotSteady);
         }
-        self.elapsed = measured.ended;
         if measured.has_harmed_cluster() {
             self.carried.harmed.insert(step.clone());
         }
@@ -174,7 +187,17 @@ impl<'a> Results<'a> {
         if let Some(alarm) = &measured.seen.alarm {
             bail!("{step}: {alarm}");
         }
-        Ok((measured.cell, measured.seen))
+        Ok(Some((measured.cell, measured.seen)))
+    }
+
+    /// A search does without the row: it goes on below that rate.
+    fn leave_out(&mut self, job: &Job, reason: String) {
+        // A run that was resumed comes here again.
+        if job.point.objective.is_none() && !self.carried.untested.contains(&reason) {
+            self.carried.untested.push(reason.clone());
+        }
+        self.advance(job);
+        self.remark(reason);
     }
 
     /// The row that a job has got before the run was interrupted.
@@ -277,7 +300,7 @@ impl<'a> Results<'a> {
             self.remark(note);
         }
         for fault in ending::idle_faults(&job.point, cell) {
-            self.carried.idle_faults.push(format!("{step}: {fault}"));
+            self.carried.untested.push(format!("{step}: {fault}"));
         }
         for miss in &measured.misses {
             self.carried.misses.push(format!("{step}: {miss}"));

@@ -60,7 +60,10 @@ impl<'a, 'p> Runner<'a, 'p> {
                 self.results.carried.saturating.clear();
             }
             let (began, earlier_rows) = (self.results.elapsed(), self.results.earlier_rows.len());
+            let untested = self.results.carried.untested.len();
             self.run_round(slots)?;
+            let has_measured = self.results.cells().iter().rev().any(|cell| cell.round == round)
+                || self.results.carried.untested.len() > untested;
             // A part of this round may have been measured before the run was resumed.
             let took = if earlier_rows > 0 {
                 self.results.elapsed() / round
@@ -69,7 +72,7 @@ impl<'a, 'p> Runner<'a, 'p> {
             };
             let has_gone_on = self.results.earlier_rows.keys().any(|row| row.round > round);
             if self.interrupt.is_requested()
-                || !self.results.cells().iter().rev().any(|cell| cell.round == round)
+                || !has_measured && !has_gone_on
                 || !has_gone_on && self.is_last(round, took)
             {
                 break;
@@ -216,6 +219,6 @@ impl<'a, 'p> Runner<'a, 'p> {
             self.measurer.wait_for_rest();
         }
         let measured = self.measurer.continuous(plan, job, self.results)?;
-        self.results.add(job, measured).map(Some)
+        self.results.add(job, measured)
     }
 }

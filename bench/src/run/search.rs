@@ -170,6 +170,15 @@ impl Search {
         self.is_gentle && self.passed.is_none() && self.late.is_some() && !self.has_lost_leader
     }
 
+    /// The next rate has got no row. The search goes on below it.
+    pub(super) fn note_missing_row(&mut self) {
+        let Some(step) = self.step() else { return };
+        if self.beyond.take().is_none() {
+            (self.failed, self.again) = (Some(step), false);
+            self.lengthen_stride(step);
+        }
+    }
+
     /// Takes the result of the next rate.
     pub fn note(&mut self, cell: &Cell, objective: Objective) {
         let Some(step) = self.step() else { return };

@@ -124,7 +124,7 @@ impl Runner<'_, '_> {
                         search.note_lost_leader(&cell, objective)
                     }
                     Some((cell, _)) => search.note(&cell, objective),
-                    None => {}
+                    None => search.note_missing_row(),
                 }
             }
         }

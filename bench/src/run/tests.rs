@@ -1,5 +1,6 @@
 //! The runner with scripted rows. The run's folder is real.
 
+mod leaders;
 mod precision;
 mod resuming;
 mod rounds;

@@ -231,7 +231,7 @@ impl Clusters<'_> {
             return Ok(None);
         }
         let measured = self.conclude(&self.trial(plan, job), measurement, started);
-        results.add(job, measured).map(Some)
+        results.add(job, measured)
     }
 }
 

@@ -156,6 +156,7 @@ impl<'a> Runner<'a> {
         let trial = Trial {
             plan: &plan,
             slot: Slot { round: 1, point: 0 },
+            repeats: 0,
             point,
             program: Path::new(""),
             dir: dir.path().join("replicas"),

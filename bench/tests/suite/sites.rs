@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::predict::{FAST, predict};
+use crate::predict::{FAST, predict, predict_in};
 use crate::{cells, ms, qlab_in, row, temp_dir};
 
 const LOAD: &str = "--load open:300/constant --read-fraction 0.5 --keys 200 --warmup 500ms --repeats 1";
@@ -104,4 +104,22 @@ fn the_loss_of_a_site_with_the_majority_is_an_outage() {
         loss["leader_site"].is_null() && loss["after_ns"]["count"] == 0 && ms(&loss["unavailable_ns"]) > 1000,
         "{loss}"
     );
+}
+
+#[test]
+fn every_round_of_multi_paxos_begins_with_its_planned_leader() {
+    let flags = "--system multi-paxos --sites california+virginia+ireland --leader-site california --load open:100 \
+                 --keys 10 --warmup 200ms --measure 500ms --rounds 16";
+    let printed = predict_in(temp_dir().path(), FAST, flags).exits(0).never_says("measured again").json();
+    assert_eq!(Vec::from_iter(cells(&printed).iter().map(|cell| &cell["leader_site"])), ["california"; 16]);
+}
+
+#[test]
+fn a_leader_that_cannot_last_gives_no_row_under_its_site() {
+    // The backups suspect a primary that needs a round trip, and replace it.
+    let flags = "--system pbft --sites virginia+ireland+california+tokyo --leader-site virginia --load open:50 \
+                 --option pbft.view_timeout_ms=60 --option pbft.status_interval_ms=20 --warmup 0s --measure 1s";
+    let printed = predict_in(temp_dir().path(), FAST, flags).exits(3).says("measured again (2 of 2)").json();
+    let untested = printed["untested"][0].as_str().unwrap();
+    assert!(cells(&printed).is_empty() && untested.contains("instead of replica 0 at virginia"), "{printed}");
 }

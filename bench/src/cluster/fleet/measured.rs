@@ -232,13 +232,16 @@ impl Cluster for Fleet {
 }
 
 /// Transfers the leadership of each group to its member 0, so that the plan determines the sites and machines of the leaders.
+///
+/// Every voter must follow that member. A voter that does not may be a candidate with a higher ballot, which can still win.
 fn make_first_members_lead(fleet: &mut Fleet, interrupt: &Interrupt) -> anyhow::Result<()> {
+    let voters = fleet.spec.replicas - fleet.spec.spares;
     let lead = until(fleet, TRANSFER_TIME_MAX, interrupt, |fleet| {
         let mut do_all_lead = true;
         for (group, statuses) in (0..).zip(fleet.statuses()?) {
             let first = fleet.spec.seating(group).node(0);
             let leader = statuses.iter().find(|it| it.leader == Some(it.node)).map(|it| it.node);
-            do_all_lead &= leader == Some(first);
+            do_all_lead &= statuses.iter().all(|it| it.leader == Some(first) || it.node >= voters);
             if let Some(node) = leader.filter(|node| *node != first) {
                 fleet.instruct(Instruction::Order(
                     ProcessName { node, group },
@@ -268,7 +271,7 @@ fn spec(trial: &Trial<'_>, clocks: &Clocks) -> anyhow::Result<FleetSpec> {
         spares: u16::try_from(faults.spares())?,
         loses_unsynced: faults.has(Kind::PowerLoss),
         durability: point.durability.name().into(),
-        seed: trial.seed(),
+        seed: trial.seed().wrapping_add(u64::from(trial.repeats) << 32),
         emulated_link: faults.needs_links()
             || point.placement.as_ref().is_some_and(Placement::is_emulated)
             || point.usual_links().is_some()

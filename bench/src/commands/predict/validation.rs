@@ -30,7 +30,7 @@ use crate::common::work::WorkDir;
 use crate::common::{code, console, exit, machine};
 use crate::hosts::{Agent, Hosts, reach, survey};
 use crate::measure::live::Live;
-use crate::measure::{load, measure, row};
+use crate::measure::{leaders, load, measure, row};
 use crate::model::{Blueprint, Model, Pinning};
 use crate::plan::{Load, Point, Slot};
 use crate::trial::Trial;
@@ -280,6 +280,7 @@ impl Bench<'_> {
         Trial {
             plan: &case.plan,
             slot: Slot { round, point: 0 },
+            repeats: 0,
             point,
             program: Path::new("/proc/self/exe"),
             dir: self.dir.join("case"),
@@ -295,6 +296,13 @@ impl Bench<'_> {
         let (spec, hidden) = (Spec { cooldown: COOLDOWN, ..load::spec(trial) }, ProgressBar::hidden());
         let measured = measure(trial, &spec, Live::new(&hidden, "", false, point.generators))?;
         let cell = row::cell(trial, &measured);
+        if let Some(wrong) = measured
+            .wrong_leader
+            .filter(|_| cell.verdict != Verdict::Violated && !self.interrupt.is_requested())
+        {
+            ensure!(trial.repeats < leaders::REPEATS_MAX, "{}, also in each repeat", wrong.in_words(point));
+            return self.row(case, &Trial { repeats: trial.repeats + 1, dir: trial.dir.clone(), ..*trial });
+        }
         ensure!(!self.interrupt.is_requested(), "interrupted");
         ensure!(
             cell.verdict != Verdict::Violated,

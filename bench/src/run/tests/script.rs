@@ -15,6 +15,7 @@ use tempfile::TempDir;
 
 use crate::common::interrupt::Interrupt;
 use crate::common::work::WorkDir;
+use crate::measure::leaders::WrongLeader;
 use crate::plan::{Draft, Load, Plan, Point};
 use crate::run::checkpoint::Resumed;
 use crate::run::job::{Job, Measured, Row};
@@ -38,6 +39,8 @@ pub(super) enum Event {
     Trouble,
     /// The row has a violation.
     Violation,
+    /// Replica 1 leads instead of replica 0.
+    WrongLeader,
     /// A cluster that already runs loses its leader.
     LostLeader,
     /// Such a cluster raises an alarm.
@@ -59,6 +62,8 @@ pub(super) struct Script {
     pub(super) interleaved: Vec<Vec<String>>,
     /// For each rest, the number of the measurement that followed it.
     pub(super) rests: Vec<usize>,
+    /// For each step, how often it was made before with a wrong leader.
+    pub(super) repeats: Vec<u32>,
     now: Duration,
     has_trouble: bool,
     interrupt: Interrupt,
@@ -86,6 +91,7 @@ impl Script {
             measured: Vec::new(),
             interleaved: Vec::new(),
             rests: Vec::new(),
+            repeats: Vec::new(),
             now: Duration::ZERO,
             has_trouble: false,
             interrupt: Interrupt::default(),
@@ -158,6 +164,10 @@ impl Script {
                     cell.throughput_per_s = Some(1.0);
                 }
                 Event::Violation => cell.verdict = Verdict::Violated,
+                Event::WrongLeader => {
+                    measured.wrong_leader = Some(WrongLeader { group: 0, node: 1, planned: 0 });
+                    cell.throughput_per_s = Some(1.0);
+                }
                 Event::LostLeader => measured.seen.has_lost_leader = true,
                 Event::Alarm => measured.seen.alarm = Some("the database is full".to_owned()),
                 Event::LeftKeys => measured.has_left_keys = true,
@@ -171,6 +181,7 @@ impl Script {
         let trial = Trial {
             plan,
             slot: job.slot,
+            repeats: 0,
             point: &job.point,
             program: Path::new("unused"),
             dir: PathBuf::new(),
@@ -232,9 +243,13 @@ impl Measurer for Script {
             let operations = measured.cell.throughput_per_s.unwrap() as u64;
             let turns = vec![Turn { cycle, operations, length_ns: 1_000_000_000, ..Turn::default() }];
             Extras { turns, ..Extras::of(&measured.cell) }.store(&mut measured.cell);
-            rows.push(Some(results.add(job, measured)?));
+            rows.push(results.add(job, measured)?);
         }
         Ok(rows)
+    }
+
+    fn set_repeats(&mut self, repeats: u32) {
+        self.repeats.push(repeats);
     }
 
     fn wait_for_rest(&mut self) {
