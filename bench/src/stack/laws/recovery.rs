@@ -14,15 +14,12 @@
 
 use std::time::Duration;
 
-use qlab_causality::dotted::SIBLINGS_MAX;
 use qlab_os::model::Work;
-use qlab_quorum::dynamo::SIBLINGS_BYTES_MAX;
 use qlab_report::numbers::count;
-use qlab_system::Keys;
 use qlab_transport::internal::Congestion;
 
 use super::responses::Responses;
-use super::siblings::{self, same_key_probability};
+use super::siblings;
 use super::{Basis, Broken, quiet};
 use crate::measure::load::FAULT_SLICE;
 use crate::plan::{Point, ROUND_TRIP_MIN};
@@ -49,10 +46,8 @@ const CALM_OPERATIONS: f64 = 20.0;
 /// It never is after a whole failover.
 const PROMPT_FACTOR: u32 = 3;
 /// The share of prompt operations after the deadline. A store may go on refusing the share that it refused
-/// before the faults, as one with siblings does at a full key.
+/// before the faults, as one with siblings does if more writes of a key are concurrent than it holds.
 const PROMPT_SHARE_MIN: f64 = 0.9;
-/// The share that must be accepted beside full keys: half of what the hottest key of any seed leaves.
-const COLD_SHARE_MIN: f64 = 0.05;
 /// A replica's sends for a new connection: three for the handshake, four probes of the MTU, and the first answer.
 const HANDSHAKE_SENDS: u32 = 8;
 /// What NewReno adds to its window in each round trip, at least (RFC 9002 §7.3.3).
@@ -75,9 +70,6 @@ pub(super) struct Timetable {
     deadline: Duration,
     /// The load goes on for a while after the deadline.
     end: Duration,
-    /// So many writes of unknown outcome can fill a key for good.
-    filling_writes: u64,
-    same_key_probability: f64,
 }
 
 impl Timetable {
@@ -114,17 +106,7 @@ impl Timetable {
             .map(|start| healed + restart(conditions, per_s * (calm + start).as_secs_f64(), capacity.per_s));
         let drain = outage.mul_f64(DRAIN_FACTOR * per_s / (assured_per_s - per_s).max(per_s));
         let deadline = whole_slices(restarted.unwrap_or(healed) + outage + drain);
-        Self {
-            per_s,
-            failover,
-            struck: calm,
-            healed,
-            restarted,
-            deadline,
-            end: deadline + calm,
-            filling_writes: filling_writes(&conditions.point),
-            same_key_probability: same_key_probability(&conditions.point),
-        }
+        Self { per_s, failover, struck: calm, healed, restarted, deadline, end: deadline + calm }
     }
 
     pub(super) fn offer(&self, faults: &Faults) -> Offer {
@@ -143,12 +125,7 @@ impl Timetable {
         let after = load.slices_between(self.deadline, self.end);
         let prompt = (PROMPT_FACTOR * before.quantile(0.99)).clamp(load.client_timeout, self.failover);
         let (usual_share, share) = (before.share_within(prompt), Responses::of(after).share_within(prompt));
-        let full_keys = Responses::of(&load.slices).given_up() / self.filling_writes;
-        // By the Cauchy-Schwarz inequality, no choice of so many keys has a larger share of the load.
-        let full_share = (full_keys as f64 * self.same_key_probability).sqrt();
-        let accepted =
-            (before.share_accepted() - full_share).max(COLD_SHARE_MIN.min(before.share_accepted()));
-        if share < PROMPT_SHARE_MIN * accepted {
+        if share < PROMPT_SHARE_MIN * before.share_accepted() {
             return Err(Broken(format!(
                 "{bound} after the faults, {} of new operations completed within {}; before them, {} did",
                 percent(share),
@@ -207,16 +184,6 @@ fn assured_per_s(conditions: &Conditions, capacity_per_s: f64) -> f64 {
     }
     per_s * f64::from(*connections)
         / f64::from(connections.div_ceil(replicas - 1) * replicas.min(connections))
-}
-
-/// A client learns of a write whose answer was lost only from a read. Without reads, a store with siblings keeps
-/// such a value, and refuses the writes of a key that has no room beside them.
-fn filling_writes(point: &Point) -> u64 {
-    if point.system.about().keys != Keys::Siblings || point.mix.read_fraction() > 0.0 {
-        return u64::MAX;
-    }
-    let fitting = SIBLINGS_BYTES_MAX / point.replicas as usize / point.values.largest() as usize;
-    fitting.clamp(1, SIBLINGS_MAX) as u64
 }
 
 /// The replicas on one core.

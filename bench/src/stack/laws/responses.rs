@@ -54,10 +54,6 @@ impl Responses {
         Duration::from_nanos(self.times_ns.value_at_quantile(share))
     }
 
-    pub(super) const fn given_up(&self) -> u64 {
-        self.given_up
-    }
-
     pub(super) fn slower_than(&self, time: Duration) -> u64 {
         self.times_ns.len() - self.within(time)
     }

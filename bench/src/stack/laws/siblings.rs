@@ -52,7 +52,7 @@ fn accepted_share(point: &Point, outstanding: u32) -> f64 {
 }
 
 /// The probability that two writes have the same key.
-pub(super) fn same_key_probability(point: &Point) -> f64 {
+fn same_key_probability(point: &Point) -> f64 {
     key_shares(point).iter().map(|share| share * share).sum()
 }
 

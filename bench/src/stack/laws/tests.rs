@@ -283,6 +283,16 @@ fn operations_that_a_fault_strikes_or_that_are_given_up_do_not_loosen_the_bounds
 }
 
 #[test]
+fn writes_of_unknown_outcome_excuse_no_later_refusals() {
+    let cut =
+        &with_fault("system = 'dynamo'\nkeys = 16\nkey_distribution = 'hotspot:0.001:0.9'", "partition:2");
+    let run = || open_loop(cut, |due| (!(0.8..2.8).contains(&due)).then_some(due + USUAL_S));
+    assert_eq!(broken(cut, &run()), []);
+    let refuses = changed(run(), |load| load.slices[28..].iter_mut().for_each(|slice| slice.offered *= 5));
+    assert_eq!(broken(cut, &refuses), [Law::Recovery]);
+}
+
+#[test]
 fn an_eventual_store_may_wait_for_its_anti_entropy_only_after_a_kill() {
     let converging = |kind, after| {
         let conditions = &with_fault("system = 'dynamo'\nreplicas = 5\nkeys = 10", kind);
