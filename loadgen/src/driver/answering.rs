@@ -117,6 +117,11 @@ impl Driver {
             (Kind::Put | Kind::CompareAndSet, kv::TOO_LARGE | kv::FULL | Outcome::MALFORMED) => End::Failed,
             _ => return self.wrongly_answered(number, &op, now_ns),
         };
+        // A refusal may need neither a sync nor a quorum.
+        if op.kind == Kind::Put && end != End::Failed {
+            let took_ns = now_ns.saturating_sub(op.sent_ns);
+            self.round_trip_ns = Some(self.round_trip_ns.map_or(took_ns, |ns| ns.min(took_ns)));
+        }
         if let (End::Ok, Some(contexts)) = (end, &mut self.command_builder.contexts) {
             contexts.wrote(op.key, op.value, op.sent_ns, now_ns, outcome.number);
         }
@@ -248,10 +253,6 @@ impl Driver {
                     (&mut self.links[self.sessions[number].link], kind_of(answer.session) as usize);
                 link.has_complained[kind] &= op.attempt_ns > op.sent_ns;
                 link.answered_ns[kind] = now_ns;
-                if op.kind == Kind::Put {
-                    let took_ns = now_ns.saturating_sub(op.sent_ns);
-                    self.round_trip_ns = Some(self.round_trip_ns.map_or(took_ns, |ns| ns.min(took_ns)));
-                }
                 self.results.trace(CommandId::of(answer.session, sequence), op, now_ns);
                 self.end_silence(group, now_ns);
             }
@@ -294,7 +295,12 @@ impl Driver {
             self.end_silence(group, self.woken_ns.max(self.by_group[group].silent_since_ns));
         }
         if self.source.fills_vacancies() {
-            self.vacancies.push(number);
+            // A shared loop has spare vacancies. Its sessions take turns, or the same few would get all operations.
+            if self.loop_part.is_some() {
+                self.vacancies.push_front(number);
+            } else {
+                self.vacancies.push_back(number);
+            }
         }
     }
 

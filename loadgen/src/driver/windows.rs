@@ -9,41 +9,39 @@
 
 use qlab_kernel::limits::SESSION_WINDOW;
 
+use super::lane::Lane;
 use super::{Driver, Load, nanoseconds};
 
 /// Writes with contexts that an open loop has on their way to near replicas.
 const CONTEXTS_MAX: u64 = 1024;
 /// One more for every so many nanoseconds of the round trip, so that the limit allows 200,000 writes per second.
 const CONTEXT_GAP_NS: u64 = 5000;
-/// A queue is long if a command has waited for so many round trips.
-const QUEUE_ROUND_TRIPS: u64 = 10;
+/// A queue is long if a command has waited for so many round trips. Without a queue, it may wait for one earlier sync or batch.
+const QUEUE_ROUND_TRIPS: u64 = 3;
 
 impl Driver {
     /// Writes that a session may have sent. A write takes its context when it is sent. In a long queue the context grows stale, the
     /// value becomes a sibling, and siblings slow the store until the queue never drains. So such writes wait here instead.
     pub(super) fn write_window(&self) -> u64 {
         let is_open_loop = matches!(self.load, Load::Open { .. });
-        let Some(round_trip_ns) =
-            self.slowed_round_trip_ns().filter(|_| self.config.contexts && is_open_loop)
-        else {
+        let Some(round_trip_ns) = self.round_trip_ns.filter(|_| self.config.contexts && is_open_loop) else {
             return SESSION_WINDOW;
         };
-        let writes = (CONTEXTS_MAX + round_trip_ns / CONTEXT_GAP_NS) as f64 * self.own_writes;
+        // A longer measured time could be a queue, which the window must not follow.
+        let slowed_ns = round_trip_ns + nanoseconds(self.slowdown);
+        let writes = (CONTEXTS_MAX + slowed_ns / CONTEXT_GAP_NS) as f64 * self.own_writes;
         ((writes / self.clients() as f64).ceil() as u64).clamp(1, SESSION_WINDOW)
     }
 
     /// Records the time since the last wake-up, if a window has held a command back since then.
     pub(super) fn note_full_window(&mut self, now_ns: u64) {
-        if std::mem::take(&mut self.is_window_full)
-            && let Some((round_trip_ns, since_ns)) = self.slowed_round_trip_ns().zip(self.awaited_since_ns())
-            && now_ns.saturating_sub(since_ns) < QUEUE_ROUND_TRIPS * round_trip_ns
-        {
+        let is_full = std::mem::take(&mut self.is_window_full);
+        let Some(round_trip_ns) = self.round_trip_ns.filter(|_| is_full) else { return };
+        let lanes = self.sessions.iter().flat_map(|session| [&session.writes, &session.reads]);
+        let sent_ns = lanes.map(Lane::first_sent_ns).min().unwrap_or(u64::MAX);
+        let queue_ns = QUEUE_ROUND_TRIPS * round_trip_ns + nanoseconds(self.slowdown);
+        if now_ns.checked_sub(sent_ns).is_some_and(|waited_ns| waited_ns < queue_ns) {
             self.results.recorder.held_back(self.woken_ns..now_ns);
         }
-    }
-
-    /// The shortest write, plus what faults will add. A longer measured time could be a queue, which the window must not follow.
-    fn slowed_round_trip_ns(&self) -> Option<u64> {
-        Some(self.round_trip_ns? + nanoseconds(self.slowdown))
     }
 }

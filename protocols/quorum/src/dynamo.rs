@@ -61,6 +61,8 @@
 //!    never sent. A coordinator that is not a home learns from the homes only counters that it has recorded itself.
 //! 2. So the counters of these keys grow no faster than the journal, whatever clients send, and are never exhausted.
 //!
+//! A journal that was written without this limit may have passed a forged count on. The keys that have got it count as forged.
+//!
 //! # Guarantees
 //!
 //! | quorums | siblings | last writer wins |

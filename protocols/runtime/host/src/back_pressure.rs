@@ -56,6 +56,8 @@ const CALM_BURSTS: u32 = 4;
 pub(crate) struct BackPressure {
     /// The time for which the backlog must last.
     cover: Duration,
+    /// The time over which the next rate is taken.
+    period: Duration,
     peak: PeakRate,
     /// What the transport holds for a peer. With a larger backlog, it could drop messages.
     bytes_max: usize,
@@ -123,6 +125,7 @@ impl BackPressure {
     pub(crate) fn new(bytes_max: usize) -> Self {
         Self {
             cover: Duration::ZERO,
+            period: PERIOD_MIN,
             peak: PeakRate::default(),
             bytes_max,
             requested: MeanSize::default(),
@@ -139,9 +142,9 @@ impl BackPressure {
         }
     }
 
-    /// One phase of a command now waits for so long.
-    pub(crate) fn set_phase(&mut self, phase: Duration) {
-        self.cover = PHASES * phase;
+    /// One phase of a command now waits for so long, at the slowest replica and at this one.
+    pub(crate) fn set_phases(&mut self, slowest: Duration, own: Duration) {
+        (self.cover, self.period) = (PHASES * slowest, PERIOD_MIN.max(PHASES * own));
     }
 
     pub(crate) fn requested(&mut self, commands: usize, bytes: usize) {
@@ -154,7 +157,7 @@ impl BackPressure {
     }
 
     pub(crate) fn answered(&mut self, now: Time, commands: usize, bytes: usize) {
-        self.peak.add(now, commands, self.cover.max(PERIOD_MIN));
+        self.peak.add(now, commands, self.period);
         self.answered.add(commands, bytes);
     }
 
@@ -231,7 +234,7 @@ mod tests {
         let limit = |phase_ms, request_bytes, answer_bytes| {
             let mut pressure = BackPressure::new(BYTES_MAX);
             pressure.requests_max = BURST_INPUTS_MAX;
-            pressure.set_phase(Duration::from_millis(phase_ms));
+            pressure.set_phases(Duration::from_millis(phase_ms), Duration::from_millis(phase_ms));
             for ms in 0..3 * RECENT_COMMANDS as u64 {
                 pressure.requested(1, request_bytes);
                 pressure.answered(Time(ms * 1_000_000), 1, answer_bytes);
@@ -250,7 +253,7 @@ mod tests {
         let mut pressure = BackPressure::new(BYTES_MAX);
         pressure.requests_max = BURST_INPUTS_MAX;
         let mut limit = |phase_ms, milliseconds: std::ops::Range<u64>, commands_per_ms| {
-            pressure.set_phase(Duration::from_millis(phase_ms));
+            pressure.set_phases(Duration::from_millis(phase_ms), Duration::from_millis(phase_ms));
             milliseconds.for_each(|ms| pressure.answered(Time(ms * 1_000_000), commands_per_ms, 0));
             backlog_max(&pressure)
         };

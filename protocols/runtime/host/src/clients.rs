@@ -56,6 +56,8 @@ pub(crate) struct Clients {
     queued: FxHashMap<LinkId, usize>,
     /// The connections that were backed up when the core was last told.
     backed_up: BTreeSet<LinkId>,
+    /// Whether a session has got another route since then.
+    is_rerouted: bool,
     leader: Option<NodeId>,
     leader_changes: u64,
 }
@@ -102,6 +104,7 @@ impl Clients {
             growing: None,
             queued: FxHashMap::default(),
             backed_up: BTreeSet::new(),
+            is_rerouted: false,
             leader: None,
             leader_changes: 0,
         }
@@ -157,6 +160,7 @@ impl Clients {
             let route = |taken| Route::new(client, awaited, taken);
             if let Some(known) = self.routes.use_entry(&burst.session) {
                 is_repeated &= known.taken.note(&burst, self.leader_changes);
+                self.is_rerouted |= known.link != client;
                 *known = route(std::mem::take(&mut known.taken));
                 continue;
             }
@@ -179,6 +183,7 @@ impl Clients {
     }
 
     fn add_route(&mut self, session: SessionId, route: Route) {
+        self.is_rerouted = true;
         while self.routes.make_room(session.owner(), 1).is_some() {}
         self.routes.insert(session.owner(), session, 1, route);
     }
@@ -191,9 +196,10 @@ impl Clients {
         });
     }
 
-    /// Learns which connections are backed up. Returns their sessions if that has changed.
+    /// Learns which connections are backed up. Returns their sessions if those may have changed.
     pub(crate) fn note_backed_up(&mut self, links: &BTreeSet<LinkId>) -> Option<Vec<SessionId>> {
-        if self.backed_up == *links {
+        let is_rerouted = std::mem::take(&mut self.is_rerouted);
+        if self.backed_up == *links && (links.is_empty() || !is_rerouted) {
             return None;
         }
         self.backed_up.clone_from(links);
@@ -350,6 +356,18 @@ mod tests {
         let mut batch = BatchBuilder::new();
         sessions.for_each(|session| batch.begin(session, Sequence::ZERO, Sequence::ZERO));
         batch.finish()
+    }
+
+    #[test]
+    fn a_session_is_backed_up_only_while_its_route_is() {
+        let (mut clients, session) = (Clients::new(false), SessionId::owned(0, 7));
+        (1..=2).for_each(|link| clients.connect(LinkId(link), 0));
+        let full = BTreeSet::from([LinkId(1)]);
+        clients.set_routes(LinkId(1), &opening(std::iter::once(session)));
+        assert_eq!([(); 2].map(|()| clients.note_backed_up(&full)), [Some(vec![session]), None]);
+        clients.set_routes(LinkId(2), &opening(std::iter::once(session)));
+        assert_eq!(clients.note_backed_up(&full), Some(vec![]));
+        assert!(!clients.has_drained(&full) && clients.has_drained(&BTreeSet::new()));
     }
 
     #[test]

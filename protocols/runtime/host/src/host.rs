@@ -145,7 +145,7 @@ impl Host<'_> {
         self.back_pressure.end_burst(burst_began, began, backlog);
         let sync_ns = self.journal_counters.sync_ns.load(Ordering::Relaxed);
         self.waits.set_own_sync_time(Duration::from_nanos(sync_ns));
-        self.back_pressure.set_phase(self.waits.phase());
+        self.back_pressure.set_phases(self.waits.phase(), self.waits.own_phase());
         let room = match self.pressure {
             Pressure::High => Room::NONE,
             Pressure::Room if self.replica.has_postponed() => Room::NONE,

@@ -1,7 +1,7 @@
 //! How long one phase of a command waits for the network and for a disk, without any queue.
 //!
-//! A command may need the disk of any replica. So each frame on a stream begins with the sync time of its sender. That time decides
-//! only how many requests a replica reads, so a Byzantine sender gains nothing from a wrong one.
+//! A command may need the disk of any replica. So each frame on a stream begins with the sync time of its sender. That time can only
+//! let a replica read more requests, up to its limit of memory, so a Byzantine sender gains nothing from a wrong one.
 
 use std::time::Duration;
 
@@ -30,6 +30,11 @@ impl Waits {
     pub(crate) fn phase(&self) -> Duration {
         let slowest = self.sync_times.iter().copied().max().unwrap_or_default();
         self.round_trip + 2 * self.delay + UNIT * slowest.into()
+    }
+
+    /// The same with this replica's own sync, which no peer can change.
+    pub(crate) fn own_phase(&self) -> Duration {
+        self.round_trip + 2 * self.delay + UNIT * self.sync_times[self.me].into()
     }
 
     pub(crate) const fn set_delay(&mut self, delay: Duration) {
