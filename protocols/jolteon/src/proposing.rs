@@ -119,7 +119,8 @@ impl Jolteon {
         ordered.extend(earlier.map(ClientRequest::digest));
         let qualifies = |Waiting { request, is_relayed, is_confirmed, .. }: &Waiting| {
             !ordered.contains(request.digest())
-                && (!is_relayed && !self.intake.needs_vouches(request) || *is_confirmed)
+                && (!is_relayed && !self.intake.needs_vouches(request)
+                    || *is_confirmed && self.has_vouches_left(request))
         };
         let (bytes_max, mut bytes) = (self.config.block_bytes.min(body_bytes_max(self.quorum)), 0);
         let fitting = self.mempool.in_turn(self.proposing.last_client, qualifies).take_while(|request| {

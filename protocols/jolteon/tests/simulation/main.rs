@@ -53,3 +53,10 @@ fn equal_seeds_give_equal_worlds() {
 fn seeds_vary_every_field_of_the_configuration() {
     check_drawn_fields::<Jolteon>(&["keys"]);
 }
+
+/// With tiny tables, the vouches for a partly valid request are displaced before a leader proposes it.
+#[test]
+fn wary_leaders_propose_no_request_whose_vouches_are_forgotten() {
+    let seed = 7_000_911;
+    qlab_testing::swarm::swarm::<Jolteon>(seed..seed + 1);
+}
