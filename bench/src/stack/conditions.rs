@@ -171,7 +171,7 @@ fn draw_cell(system: System, chance: &mut Pcg64, own_chance: &mut Pcg64) -> Stri
         }
     }
     if is_packed {
-        cell += "pack = 64\ngather_us = 5000\n";
+        cell += "pack = 64\n";
     }
     let sites = chance.random_ratio(1, 5).then(|| pick(&[NEAR, NEAR, NEAR, FAR, FAR, FARTHEST], chance));
     // A single server is at the site of its clients.
@@ -191,8 +191,6 @@ fn nearest_size(system: System, size: u32) -> u32 {
 }
 
 fn plan(seed: u64, cell: &str, header: &str, load: &str) -> anyhow::Result<Plan> {
-    // Only an open loop gathers arrivals.
-    let cell = if load.contains("open:") { cell.to_owned() } else { cell.replace("gather_us = 5000\n", "") };
     let text = format!("name = 'stack'\nwarmup = '0s'\n{header}\n[[cell]]\nname = 'drawn'\n{cell}{load}");
     Ok(Plan { seed, ..Draft::parse(&format!("the conditions of seed {seed}"), &text)?.finish()? })
 }

@@ -148,6 +148,10 @@ impl<'a> Runner<'a> {
     /// A failure of the simulated system is a result. An error means that it could not be simulated.
     pub(super) fn run(&self, offer: Offer) -> anyhow::Result<Run> {
         let mut cell = format!("load = '{}'\n", offer.load());
+        if self.conditions.point.pack > 1 && matches!(offer.arrivals, Arrivals::Open { .. }) {
+            // Otherwise its arrivals would be too far apart to share requests.
+            cell += "gather_us = 5000\n";
+        }
         if !offer.faults.is_empty() {
             cell += &format!("faults = '{}'\n", offer.faults);
         }

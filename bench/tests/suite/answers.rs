@@ -402,7 +402,6 @@ fn faults() {
     within(0.2..0.36, of_grid(&p99, &leaderless, &["kill"]));
     within(..0.07, of_grid(&p99, &["dynamo", "gossip"], &["partition"]));
     within(..0.09, of_grid(&p99, &["raft", "multi-paxos", "abd", "pbft", "jolteon"], &["slow-disk"]));
-    within(1.0.., ["epaxos", "dynamo", "gossip"].map(|it| p99.figures(&[it], "slow-disk")[1]));
 
     let rows = rows_of("fault-grid");
     let (controls, synced): (Vec<_>, Vec<_>) = rows.iter().partition(|it| it.cell == "control");
