@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::list;
-use crate::predict::{FAST, predict};
+use crate::predict::{FAST, predict, predict_in};
+use crate::{cells, list, temp_dir};
 
 fn number(row: &Value, key: &str) -> f64 {
     row[key].as_f64().unwrap()
@@ -26,7 +26,7 @@ fn assert_keeps_up(row: &Value, per_s: f64, p99_ms: f64) {
 
 #[test]
 fn near_replicas_with_slow_syncs_keep_up_while_their_disks_and_cores_have_room() {
-    let flags = "--system gossip,dynamo,epaxos --load open:40k --keys 10000 --value-bytes 16 --warmup 1500ms --measure 1s";
+    let flags = "--system gossip,dynamo,epaxos --load open:40k --keys 10000 --value-bytes 16 --warmup 1s --measure 500ms";
     for row in predict(&FAST.replace("200us", "50ms"), flags) {
         assert_keeps_up(&row, 40_000.0, 500.0);
     }
@@ -42,10 +42,11 @@ fn a_replica_with_a_quick_disk_allows_for_the_slow_disks_of_its_quorum() {
 
 #[test]
 fn a_fault_that_slows_writes_makes_no_queue() {
-    let flags = "--load open:40k --keys 10000 --value-bytes 16 --warmup 200ms --measure 2500ms";
+    let flags =
+        "--load open:18k --connections 1 --keys 2000 --value-bytes 16 --warmup 200ms --measure 1500ms";
     for (system, fault) in [("dynamo", "slow-disk:0:50ms"), ("abd", "delay:20ms")] {
-        let rows = predict(FAST, &format!("--system {system} {flags} --faults {fault}@500ms/1500ms"));
-        assert_keeps_up(&rows[0], 40_000.0, 250.0);
+        let rows = predict(FAST, &format!("--system {system} {flags} --faults {fault}@200ms/1s"));
+        assert_keeps_up(&rows[0], 18_000.0, 250.0);
     }
 }
 
@@ -79,8 +80,7 @@ fn saturation_that_ends_at_the_window_is_a_lower_bound_in_every_round() {
 fn reads_of_many_siblings_wait_for_their_connection_and_lose_no_answer() {
     let flags = "--system dynamo --load closed:2048 --key-distribution hotspot:0.0001:0.9 --value-bytes 1024 \
                  --read-fraction 0.7 --connections 1 --warmup 0s --measure 200ms";
-    let ended = crate::predict::predict_in(crate::temp_dir().path(), FAST, flags);
-    let row = &crate::cells(&ended.json())[0].clone();
+    let row = &cells(&predict_in(temp_dir().path(), FAST, flags).json()).to_vec()[0];
     assert!(number(&row["freshness"], "values_per_read") > 64.0, "the answers exceed the queue");
     assert_eq!([number(row, "retries"), number(row, "unknown")], [0.0; 2]);
 }

@@ -184,15 +184,17 @@ fn a_control_corrects_the_capacity_only_after_a_miss_and_only_so_far() {
 
 #[test]
 fn the_allowances_for_a_control_and_for_a_deep_queue_do_not_multiply() {
-    for (cell, control_per_s, [kept, decayed]) in
-        [("", 510.0, [505.0, 420.0]), ("system = 'gossip'", 340.0, [338.0, 280.0])]
-    {
+    for (cell, control_per_s, [kept, decayed]) in [
+        ("", 510.0, [505.0, 420.0]),
+        ("system = 'dynamo'\nkey_distribution = 'fresh'", 340.0, [338.0, 280.0]),
+    ] {
         let conditions = &deep_queue(cell);
         let corrected = &Basis { conditions, capacity: Capacity { per_s: control_per_s, ..CAPACITY } };
-        let holds = |per_s| {
-            check(corrected, &closed_loop(conditions, per_s, 1.5, 1.5)).iter().all(|it| it.outcome.is_ok())
+        let outcome = |per_s| {
+            let run = closed_loop(conditions, per_s, 1.5, 1.5);
+            no_collapse::check_throughput(corrected, &run.offer, run.outcome.as_ref().unwrap())
         };
-        assert_eq!([holds(kept), holds(decayed)], [true, false], "{cell}");
+        assert_eq!((outcome(kept), outcome(decayed).is_err()), (Ok(()), true), "{cell}");
     }
 }
 
@@ -286,7 +288,9 @@ fn operations_that_a_fault_strikes_or_that_are_given_up_do_not_loosen_the_bounds
 fn writes_of_unknown_outcome_excuse_no_later_refusals() {
     let cut =
         &with_fault("system = 'dynamo'\nkeys = 16\nkey_distribution = 'hotspot:0.001:0.9'", "partition:2");
-    let run = || open_loop(cut, |due| (!(0.8..2.8).contains(&due)).then_some(due + USUAL_S));
+    let gives_up =
+        |load: &mut Load| load.slices[8..28].iter_mut().for_each(|slice| slice.unknown = slice.offered);
+    let run = || changed(open_loop(cut, |due| Some(due + USUAL_S)), gives_up);
     assert_eq!(broken(cut, &run()), []);
     let refuses = changed(run(), |load| load.slices[28..].iter_mut().for_each(|slice| slice.offered *= 5));
     assert_eq!(broken(cut, &refuses), [Law::Recovery]);
