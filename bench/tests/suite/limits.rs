@@ -42,10 +42,9 @@ fn a_replica_with_a_quick_disk_allows_for_the_slow_disks_of_its_quorum() {
 
 #[test]
 fn a_fault_that_slows_writes_makes_no_queue() {
-    let flags =
-        "--load open:18k --connections 1 --keys 2000 --value-bytes 16 --warmup 200ms --measure 1500ms";
+    let flags = "--load open:18k --connections 1 --keys 2000 --value-bytes 16 --warmup 0s --measure 2s";
     for (system, fault) in [("dynamo", "slow-disk:0:50ms"), ("abd", "delay:20ms")] {
-        let rows = predict(FAST, &format!("--system {system} {flags} --faults {fault}@200ms/1s"));
+        let rows = predict(FAST, &format!("--system {system} {flags} --faults {fault}@500ms/1s"));
         assert_keeps_up(&rows[0], 18_000.0, 250.0);
     }
 }

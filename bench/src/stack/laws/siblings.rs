@@ -17,8 +17,11 @@ pub(super) fn count(point: &Point, outstanding: u32) -> f64 {
         return 1.0;
     }
     let other_writes = f64::from(outstanding.saturating_sub(1)) * (1.0 - point.mix.read_fraction());
-    let fitting = SIBLINGS_MAX.min(SIBLINGS_BYTES_MAX / point.values.mean() as usize);
-    (1.0 + other_writes * same_key_probability(point)).min(fitting as f64)
+    // Each coordinator may fill a key before it has the writes of the others.
+    let coordinators = point.replicas.min(point.connections) as usize;
+    let fitting = (coordinators * SIBLINGS_MAX).min(SIBLINGS_BYTES_MAX / point.values.mean() as usize);
+    let others = |share: &f64| share * (other_writes * share).min((fitting - 1) as f64);
+    1.0 + key_shares(point).iter().map(others).sum::<f64>()
 }
 
 /// How many times the work of an operation may grow from one depth of the queue to another. Apart from its values, an operation
@@ -49,11 +52,6 @@ fn accepted_share(point: &Point, outstanding: u32) -> f64 {
     let writes = f64::from(outstanding) * (1.0 - point.mix.read_fraction());
     let refused: f64 = key_shares(point).iter().map(|share| (writes * share - fitting as f64).max(0.0)).sum();
     1.0 - refused / f64::from(outstanding)
-}
-
-/// The probability that two writes have the same key.
-fn same_key_probability(point: &Point) -> f64 {
-    key_shares(point).iter().map(|share| share * share).sum()
 }
 
 /// The share of each key that is written more than once, for the distributions that seeds draw.

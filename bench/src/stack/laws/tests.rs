@@ -225,7 +225,7 @@ fn only_the_bytes_of_siblings_and_the_refusals_of_full_keys_may_lower_the_throug
         (&format!("{hot}\nvalue_bytes = 1024")[..], 256, 300.0, &[][..]),
         (&format!("{hot}\nvalue_bytes = 16"), 256, 300.0, &[Law::NoCollapse]),
         (&format!("{hot}\nvalue_bytes = 16"), 1024, 300.0, &[]),
-        (&format!("{hot}\nvalue_bytes = 16"), 1024, 100.0, &[Law::NoCollapse]),
+        (&format!("{hot}\nvalue_bytes = 16"), 1024, 80.0, &[Law::NoCollapse]),
         ("system = 'dynamo'\nkey_distribution = 'fresh'", 1024, 300.0, &[Law::NoCollapse]),
         ("system = 'abd'\nkeys = 16", 1024, 300.0, &[Law::NoCollapse]),
     ] {
