@@ -26,7 +26,7 @@ fn assert_keeps_up(row: &Value, per_s: f64, p99_ms: f64) {
 
 #[test]
 fn near_replicas_with_slow_syncs_keep_up_while_their_disks_and_cores_have_room() {
-    let flags = "--system gossip,dynamo,epaxos --load open:40k --keys 10000 --value-bytes 16 --warmup 1s --measure 500ms";
+    let flags = "--system gossip,dynamo,epaxos --load open:40k --keys 10000 --warmup 1500ms --measure 500ms";
     for row in predict(&FAST.replace("200us", "50ms"), flags) {
         assert_keeps_up(&row, 40_000.0, 500.0);
     }

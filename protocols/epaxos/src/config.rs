@@ -18,8 +18,8 @@ pub struct Config {
     #[serde(rename = "recovery_timeout_ms", deserialize_with = "millis")]
     pub recovery_timeout: Duration,
     /// Instances that a replica may have proposed and not committed, 1 to 4,096. The same limit applies to its rounds of reads. Further
-    /// commands wait, and form larger batches.
-    pub window_instances: usize,
+    /// commands wait, and form larger batches. If not set, the limit is 4, but complete batches may exceed it while the links keep up.
+    pub window_instances: Option<usize>,
     /// Bytes at which a batch is complete, at most 256 KiB. With 1, each write has an instance of its own. A larger batch is more likely to
     /// conflict.
     pub batch_bytes: usize,
@@ -60,7 +60,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             recovery_timeout: Duration::from_millis(200),
-            window_instances: 4,
+            window_instances: None,
             batch_bytes: 128 << 10,
             retained_bytes: 32 << 20,
             limits: Limits::default(),
@@ -69,10 +69,17 @@ impl Default for Config {
     }
 }
 
+impl Config {
+    /// The instances that may be in flight however few commands they have.
+    pub(crate) fn window(&self) -> usize {
+        self.window_instances.unwrap_or(4)
+    }
+}
+
 impl Configuration for Config {
     fn validate(&self, _: usize) -> Result<(), ConfigError> {
         in_range("recovery_timeout", self.recovery_timeout, TIMEOUTS)?;
-        in_range("window_instances", self.window_instances, 1..=WINDOW_INSTANCES_MAX)?;
+        in_range("window_instances", self.window(), 1..=WINDOW_INSTANCES_MAX)?;
         in_range("batch_bytes", self.batch_bytes, 1..=256 << 10)?;
         in_range("retained_bytes", self.retained_bytes, 0..=1 << 40)?;
         self.limits.validate()

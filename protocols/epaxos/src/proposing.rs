@@ -19,16 +19,21 @@
 //! One conflict sends a whole instance on the slow path. So writes of keys that another owner is writing get instances of their
 //! own, while the window has some to spare. No argument depends on which writes share an instance.
 //!
+//! A complete batch gains nothing by waiting for the window, and with slow syncs, the default window would set the throughput. So such a
+//! batch may exceed that window while the links to a majority are clear. That equals a larger window, on which no rule depends.
+//!
 //! Without syncs, a power failure can lose a reservation, and safety with it. The owner still skips the numbers that it knows to be used, so
 //! that it keeps running and the clients' history shows the loss.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use qlab_kernel::knob::Knob;
-use qlab_kernel::{Batch, Lsn, mutant};
+use qlab_kernel::{Batch, Lsn, NodeId, mutant};
 use qlab_parts::own_sessions::Client;
 
 use crate::attempt::{Attempt, Stage};
+use crate::config::WINDOW_INSTANCES_MAX;
 use crate::ids::{Ballot, Id};
 use crate::record::{Change, Proposal, Record};
 use crate::requests::{Queue, items, parse_write};
@@ -64,8 +69,7 @@ impl Proposing {
 impl EPaxos {
     pub(crate) fn queue_write(&mut self, client: Client, write: &[u8]) {
         let taken = self.proposing.uncommitted.len() + self.proposing.batches();
-        let is_apart =
-            taken + SPARE_INSTANCES_MIN.get() < self.config.window_instances && self.is_contended(write);
+        let is_apart = taken + SPARE_INSTANCES_MIN.get() < self.config.window() && self.is_contended(write);
         let queue = if is_apart { &mut self.proposing.contended } else { &mut self.proposing.queue };
         queue.push(client, write, self.config.batch_bytes);
     }
@@ -85,8 +89,10 @@ impl EPaxos {
     }
 
     pub(crate) fn propose(&mut self, effects: &mut Effects) {
+        let complete_max = self.window_of_complete_batches(effects);
         while self.proposing.batches() > 0
-            && self.proposing.uncommitted.len() < self.config.window_instances
+            && self.proposing.uncommitted.len()
+                < if self.proposing.queue.batches() > 1 { complete_max } else { self.config.window() }
             && self.peers.recently_connected().len() + 1 >= self.quorums.slow
             && !self.is_full()
             && let Some(id) = self.next_id(effects)
@@ -98,12 +104,26 @@ impl EPaxos {
         }
     }
 
+    /// The links are known only as they were before the burst, so one burst adds at most one window.
+    fn window_of_complete_batches(&self, effects: &Effects) -> usize {
+        let (window, own) = (self.config.window(), &self.proposing);
+        if self.config.window_instances.is_some() || own.queue.batches() <= 1 {
+            return window;
+        }
+        let is_clear = |peer: &NodeId| effects.path(*peer).is_clear(self.now, Duration::ZERO);
+        if self.seat.peers().iter().filter(is_clear).count() + 1 < self.quorums.slow {
+            return window;
+        }
+        WINDOW_INSTANCES_MAX.min(own.uncommitted.len() + window)
+    }
+
     /// Takes the next number, if it is reserved. Renews the reservation in time.
     fn next_id(&mut self, effects: &mut Effects) -> Option<Id> {
         let own = &mut self.proposing;
         own.last = own.last.max(self.instances.named.end(self.seat.me));
         let demand = SPARE_NUMBERS_MIN.max(own.uncommitted.len() + own.batches());
-        let (next, spare) = (own.last + 1, self.config.window_instances.min(demand) as u64);
+        let window = self.config.window().max(own.uncommitted.len());
+        let (next, spare) = (own.last + 1, window.min(demand) as u64);
         if own.record <= self.journal.durable {
             own.usable = own.reserved;
             if own.reserved <= next + spare {

@@ -66,7 +66,7 @@ impl Reads {
 
 impl EPaxos {
     pub(crate) fn advance_reads(&mut self) {
-        while !self.reads.queue.is_empty() && self.reads.rounds.len() < self.config.window_instances {
+        while !self.reads.queue.is_empty() && self.reads.rounds.len() < self.config.window() {
             self.begin_round();
         }
         let is_known = |round: &mut Round| self.instances.known.covers(&round.dependencies);

@@ -40,7 +40,7 @@ impl Subject for EPaxos {
     fn config(chance: &mut Pcg32, _: usize) -> Config {
         Config {
             recovery_timeout: Duration::from_millis(pick(chance, &[80, 120, 200])),
-            window_instances: pick(chance, &[1, 4, 16]),
+            window_instances: pick(chance, &[Some(1), None, Some(16)]),
             batch_bytes: pick(chance, &[1, 200, 128 << 10]),
             retained_bytes: pick(chance, &[0, 10_000, 32 << 20]),
             limits: limits(chance),
@@ -62,7 +62,7 @@ impl Subject for EPaxos {
 
     fn make_extreme(config: &mut Self::Config, value_bytes: usize, chance: &mut Pcg32) {
         extreme_limits(&mut config.limits, value_bytes, chance);
-        config.window_instances = pick(chance, &[WINDOW_INSTANCES_MAX, config.window_instances]);
+        config.window_instances = pick(chance, &[Some(WINDOW_INSTANCES_MAX), config.window_instances]);
         config.bounds = Bounds {
             excess_bytes: pick(chance, &[1_000, 10_000]),
             ahead_instances: pick(chance, &[8, BOUNDS.ahead_instances, BOUNDS.ahead_instances]),

@@ -44,7 +44,7 @@ fn replicas_keep_answering_after_all_have_lost_durable_records() {
 fn explore(seed: u64) {
     let chance = &mut Pcg32::seed_from_u64(seed);
     let mut nodes: Vec<usize> = (0..*[3, 4, 5, 5, 5, 7].choose(chance).unwrap()).collect();
-    let mut config = Config { retained_bytes: 0, window_instances: 2, ..Config::default() };
+    let mut config = Config { retained_bytes: 0, window_instances: Some(2), ..Config::default() };
     config.limits.rewrite_log_bytes = 50;
     let (mut net, majority) = (Net::with(nodes.len(), &config), nodes.len() / 2 + 1);
     let mut late = Vec::new();

@@ -9,7 +9,7 @@ use crate::Config;
 
 /// Every replica writes its key before each of 200 hops. Returns the most hops that a write of each replica has taken.
 fn most_hops(keys: [&str; 5]) -> [u64; 5] {
-    let mut net = Net::with(5, &Config { window_instances: 4096, ..Config::default() });
+    let mut net = Net::with(5, &Config { window_instances: Some(4096), ..Config::default() });
     let (mut most, mut answered) = ([0; 5], 0);
     for hop in 0..220 {
         ALL.iter().filter(|_| hop < 200).for_each(|at| net.append(*at, keys[*at]));
@@ -82,7 +82,10 @@ fn a_replica_copies_the_registers_of_discarded_instances_and_keeps_them_in_a_res
 #[test]
 fn one_sync_lets_an_owner_fill_a_window_of_any_size() {
     for window_instances in [1, 64, 4096] {
-        let mut net = Net::with(3, &Config { window_instances, batch_bytes: 1, ..Config::default() });
+        let mut net = Net::with(
+            3,
+            &Config { window_instances: Some(window_instances), batch_bytes: 1, ..Config::default() },
+        );
         net.request(0, Request::Write(Batch::of(SessionId(1), Sequence::ZERO, &[])));
         let (mut it, put) = (Lagging::new(net), Command::Put { key: b"k", value: b"v" }.to_bytes());
         let request = Request::Write(Batch::of(SessionId(1), Sequence(1), &vec![&put[..]; 5000]));
@@ -108,4 +111,22 @@ fn the_reads_of_a_request_share_a_large_value_and_later_reads_get_the_new_one() 
         };
         assert_eq!((first.as_ptr(), first.len()), (second.as_ptr(), bytes));
     }
+}
+
+#[test]
+fn complete_batches_exceed_only_the_default_window() {
+    let instances = |window_instances, batch_bytes| {
+        let mut net = Net::with(3, &Config { window_instances, batch_bytes, ..Config::default() });
+        net.request(0, Request::Write(Batch::of(SessionId(1), Sequence::ZERO, &[])));
+        let (mut it, put) = (Lagging::new(net), Command::Put { key: b"k", value: b"v" }.to_bytes());
+        for sequence in 1..=40 {
+            let request = Request::Write(Batch::of(SessionId(1), Sequence(sequence), &[&put]));
+            it.step(0, Input::Request { ticket: Ticket(0), request, proof: Bytes::new() });
+            it.flush(0);
+            it.sync(0);
+        }
+        it.net.core(0).counts.instances
+    };
+    // The last batch waits until a write follows it.
+    assert_eq!([instances(None, 1), instances(Some(4), 1), instances(None, 1000)], [39, 4, 4]);
 }
