@@ -12,7 +12,7 @@ const MUTANTS: &[(&str, &str, u64, Law)] = &[
     ("transport: heartbeats wait behind the queue of a full link", "raft", 60_629, Law::BoundedRetries),
     ("transport: a partition slows the other links", "raft", 132, Law::HarmlessMinority),
     ("client: a move is for good", "gossip", 95, Law::Recovery),
-    ("client: an idle session is kept", "epaxos", 10_226, Law::Recovery),
+    ("client: an idle session is kept", "epaxos", 22_767, Law::Recovery),
     ("client: a closed loop leaves a slow replica", "paxos", 60_959, Law::BoundedRetries),
 ];
 const SEEDS_MAX: u64 = 200;
