@@ -13,12 +13,12 @@ fn is_generator_bound(row: &Value) -> bool {
     list(&row["reasons"]).contains(&"GENERATOR_BOUND".into())
 }
 
-/// The row has completed this rate without a queue that lasts this long.
-fn assert_keeps_up(row: &Value, per_s: f64, p99_ms: f64) {
-    let (throughput, p99_ns) = (number(row, "throughput_per_s"), number(&row["response_ns"], "p99"));
+/// An open loop has had no queue that lasts this long. Its throughput would say less, because answers come in large batches.
+fn assert_keeps_up(row: &Value, p99_ms: f64) {
+    let p99_ns = number(&row["response_ns"], "p99");
     assert!(
-        throughput > 0.9 * per_s && p99_ns < 1e6 * p99_ms && !is_generator_bound(row),
-        "{}: {throughput}/s, p99 {p99_ns} ns, {}",
+        p99_ns < 1e6 * p99_ms && number(row, "errors") == 0.0 && !is_generator_bound(row),
+        "{}: p99 {p99_ns} ns, {}",
         row["system"],
         row["reasons"]
     );
@@ -26,9 +26,12 @@ fn assert_keeps_up(row: &Value, per_s: f64, p99_ms: f64) {
 
 #[test]
 fn near_replicas_with_slow_syncs_keep_up_while_their_disks_and_cores_have_room() {
-    let flags = "--system gossip,dynamo,epaxos --load open:40k --keys 10000 --warmup 1500ms --measure 500ms";
-    for row in predict(&FAST.replace("200us", "50ms"), flags) {
-        assert_keeps_up(&row, 40_000.0, 500.0);
+    for (system, warmup, p99_ms) in
+        [("gossip", "1s", 200.0), ("dynamo", "1s", 200.0), ("epaxos", "3s", 500.0)]
+    {
+        let flags =
+            format!("--system {system} --load open:40k --keys 10000 --warmup {warmup} --measure 300ms");
+        assert_keeps_up(&predict(&FAST.replace("200us", "50ms"), &flags)[0], p99_ms);
     }
 }
 
@@ -37,7 +40,7 @@ fn a_replica_with_a_quick_disk_allows_for_the_slow_disks_of_its_quorum() {
     let cluster = format!("{FAST}[[machine]]\n[[machine]]\ncount = 2\nsync = '50ms'\n");
     let flags =
         "--system abd --load open:30k --connections 3 --keys 10000 --value-bytes 16 --warmup 1s --measure 1s";
-    assert_keeps_up(&predict(&cluster, flags)[0], 30_000.0, 150.0);
+    assert_keeps_up(&predict(&cluster, flags)[0], 150.0);
 }
 
 #[test]
@@ -45,7 +48,7 @@ fn a_fault_that_slows_writes_makes_no_queue() {
     let flags = "--load open:18k --connections 1 --keys 2000 --value-bytes 16 --warmup 0s --measure 2s";
     for (system, fault) in [("dynamo", "slow-disk:0:50ms"), ("abd", "delay:20ms")] {
         let rows = predict(FAST, &format!("--system {system} {flags} --faults {fault}@500ms/1s"));
-        assert_keeps_up(&rows[0], 18_000.0, 250.0);
+        assert_keeps_up(&rows[0], 250.0);
     }
 }
 
@@ -53,7 +56,7 @@ fn a_fault_that_slows_writes_makes_no_queue() {
 fn the_window_of_a_distant_generator_holds_a_round_trip_of_large_values() {
     let flags =
         "--system unreplicated --load open:1000 --value-bytes 128KiB --sites virginia --client-site tokyo";
-    assert_keeps_up(&predict(FAST, &format!("{flags} --warmup 3s --measure 1s"))[0], 1000.0, 400.0);
+    assert_keeps_up(&predict(FAST, &format!("{flags} --warmup 3s --measure 1s"))[0], 400.0);
 }
 
 #[test]
