@@ -13,7 +13,7 @@ const SIGNATURES: Knob = Knob { usual: 1024, tiny: 16 };
 
 #[derive(Debug)]
 pub(crate) struct Budgets {
-    /// What a status causes to be sent again, and the proposals of a plan that it makes this replica look at.
+    /// What a status causes to be sent again, and the entries that a status or a repeated view-change vote makes this replica look at.
     pub(crate) statuses: Budget,
     pub(crate) bodies: Budget,
     pub(crate) votes: Budget,

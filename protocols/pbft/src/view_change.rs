@@ -193,7 +193,12 @@ impl Pbft {
         }
         if !is_newer && !is_named {
             // Counted again: the vote may have arrived before this view began here, when it had no effect.
-            self.consider_votes(now, effects);
+            // That may plan the view from all certificates again, so its sender pays for them. A correct sender repeats it later.
+            if self.budgets.statuses.has_room(from) {
+                let certificates: usize = self.views.votes.values().map(|held| held.prepared.len()).sum();
+                self.budgets.statuses.charge_bytes(from, certificates * size_of::<Prepared>());
+                self.consider_votes(now, effects);
+            }
             return;
         }
         let is_awaited = is_named && vote.view == self.view && from == self.quorum.primary(self.view);

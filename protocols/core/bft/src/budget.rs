@@ -57,8 +57,8 @@ impl Budget {
         self.charge(peer, bytes.max(self.base / MESSAGES_MAX.get()).min(self.left(peer)));
     }
 
-    /// Charges the messages that a request has caused to its sender, whoever receives them. A request without an answer costs
-    /// as much as a small message.
+    /// Charges the sender of a request for the messages that it has caused, also for those to other replicas. A request without an
+    /// answer costs as much as a small message.
     pub fn charge_sent(&mut self, peer: NodeId, sent: &[Outgoing<impl Wire>]) {
         if sent.is_empty() {
             self.charge_bytes(peer, 0);

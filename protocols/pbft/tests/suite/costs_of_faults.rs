@@ -1,6 +1,6 @@
 //! What a fault costs with the default options and many waiting requests.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -101,6 +101,33 @@ fn statuses_without_an_answer_use_up_the_budget_of_their_sender_alone() {
     assert_eq!(answered_statuses(&mut world, 0), 0);
     // Each costs the plan twice, in its walk and in the new-view message: about 100 KiB of 16 MiB.
     assert!((130..160).contains(&answered_statuses(&mut world, 3)));
+}
+
+#[test]
+fn repeated_votes_use_up_the_budget_of_their_sender_alone() {
+    let mut world = World::new(config());
+    world.write_in_turn(0, clients(10));
+    world.disconnected.insert(NodeId(0));
+    // Replica 2 gets the vote of replica 3, and the new view only later.
+    let seen = Rc::new(RefCell::new((None, None)));
+    let kept = Rc::clone(&seen);
+    world.network = Box::new(move |from, to, message| {
+        match message {
+            Message::ViewChange(_) if from == NodeId(3) => kept.borrow_mut().0 = Some(message.clone()),
+            Message::NewView(_) if to == NodeId(2) => return kept.borrow_mut().1.replace(message).and(None),
+            _ => {}
+        }
+        Some(message)
+    });
+    world.write_to_all(0);
+    world.run_until(5 * SECOND, |_| seen.borrow().1.is_some());
+    let (Some(vote), Some(new_view)) = seen.take() else { panic!("replica 3 has not voted") };
+    for _ in 0..10_000 {
+        world.receive(2, 3, vote.clone());
+    }
+    world.receive(2, 1, new_view);
+    assert_eq!(answered_statuses(&mut world, 3), 0);
+    assert_ne!(answered_statuses(&mut world, 0), 0);
 }
 
 #[test]
