@@ -3,7 +3,7 @@
 //!
 //! QUIC loses nothing while a connection lives. So a command needs another copy only after a connection or a
 //! leader was replaced. Three copies allow for two such changes, and for one timeout. A client that looks for a
-//! replica sends each one only a probe.
+//! replica sends the others only probes, which are copies of one read and one write of each session.
 
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use qlab_report::numbers::count;
 use super::Broken;
 use super::responses::Responses;
 use crate::stack::conditions::Conditions;
+use crate::stack::experiment::Experiment;
 use crate::stack::observer::{Record, Stage};
 use crate::stack::runs::{Load, Offer};
 
@@ -26,7 +27,7 @@ const CALM_ONE_IN: u64 = 100;
 pub(super) fn check_openings(conditions: &Conditions, record: &Record) -> Result<(), Broken> {
     let census = record.period(Stage::Opening).map(Period::sum).unwrap_or_default();
     let sessions = conditions.sessions();
-    let allowed = sessions * (1 + probes_max(conditions));
+    let allowed = sessions * (1 + COPIES_MAX * addressed(conditions, false));
     if census.openings <= allowed {
         return Ok(());
     }
@@ -51,8 +52,11 @@ pub(super) fn check_commands(conditions: &Conditions, offer: &Offer, load: &Load
         let delayed = all.slower_than(usual);
         // A fault also strikes the operations that are under way, and these may still complete in time.
         let under_way = (end.census.commands as f64 * usual.div_duration_f64(offer.length)) as u64;
-        let of_fault = COPIES_MAX * under_way + conditions.sessions() * LANES * probes_max(conditions);
-        allowed += COPIES_MAX * delayed + offer.faults.faults().len() as u64 * of_fault;
+        let (faults, sessions) = (offer.faults.faults().len() as u64, conditions.sessions());
+        let affected = delayed + faults * (under_way + sessions);
+        let is_minority = matches!(&conditions.experiment, Experiment::Faults(it) if it.is_minority);
+        let probes = (addressed(conditions, is_minority) - 1) * affected.min(faults * sessions * LANES);
+        allowed += COPIES_MAX * (affected + probes);
         format!("{} delayed operations", count(delayed as f64))
     };
     if retries <= allowed {
@@ -65,8 +69,14 @@ pub(super) fn check_commands(conditions: &Conditions, offer: &Offer, load: &Load
     )))
 }
 
-/// The probes with which a session finds a replica that serves. A client that counts votes addresses all replicas with each probe.
-/// Any other client tries one at a time.
-fn probes_max(Conditions { point, .. }: &Conditions) -> u64 {
-    COPIES_MAX * if point.system.about().tolerates_byzantine { 1 } else { point.replicas.into() }
+/// A client that counts votes addresses all replicas with each retry. Any other client addresses one at a
+/// time. It has no reason to try more than two while a single follower is faulty.
+fn addressed(Conditions { point, .. }: &Conditions, is_minority: bool) -> u64 {
+    if point.system.about().tolerates_byzantine {
+        1
+    } else if is_minority {
+        2
+    } else {
+        point.replicas.into()
+    }
 }

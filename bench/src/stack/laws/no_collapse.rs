@@ -17,6 +17,7 @@ use super::{Basis, Broken, quiet, siblings};
 use crate::plan::{Fault, Kind, OVERLOAD, Point};
 use crate::stack::capacity::{Capacity, outstanding_max, throughput_per_s};
 use crate::stack::conditions::Conditions;
+use crate::stack::machine::LARGE_BYTES;
 use crate::stack::numbers::percent;
 use crate::stack::runs::{Arrivals, Load, Offer};
 
@@ -210,9 +211,13 @@ fn balance(conditions: &Conditions, offer: &Offer) -> f64 {
 
 /// How many times siblings may raise the cost of an operation, from the capacity's loop to this run. On a full link, only bytes count.
 fn sibling_growth(basis: &Basis<'_>, offer: &Offer, load: &Load) -> f64 {
-    let growth = if load.link_use < FULL_LINK { siblings::work_growth } else { siblings::byte_growth };
-    let (point, from, to) = (&basis.conditions.point, basis.capacity.outstanding, outstanding(basis, offer));
-    growth(point, from, to) * siblings::refusal_growth(point, from, to)
+    let overhead_bytes = if load.link_use < FULL_LINK { LARGE_BYTES } else { 0 };
+    siblings::accepted_growth(
+        &basis.conditions.point,
+        overhead_bytes,
+        basis.capacity.outstanding,
+        outstanding(basis, offer),
+    )
 }
 
 /// How many times the bytes of an operation have grown because more reads of new keys found a value, if a link

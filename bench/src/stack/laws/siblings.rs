@@ -37,9 +37,15 @@ pub(super) fn byte_growth(point: &Point, from: u32, to: u32) -> f64 {
     (count(point, to) / count(point, from)).max(1.0)
 }
 
-/// How many times the operations must be offered for one to be accepted, from one depth of the queue to another.
-pub(super) fn refusal_growth(point: &Point, from: u32, to: u32) -> f64 {
-    (accepted_share(point, from) / accepted_share(point, to)).max(1.0)
+/// How many times the cost of one accepted operation may grow. It includes the writes that are refused meanwhile, each with one
+/// value. An operation costs `overhead_bytes` apart from its values.
+pub(super) fn accepted_growth(point: &Point, overhead_bytes: u32, from: u32, to: u32) -> f64 {
+    let (overhead, value) = (f64::from(overhead_bytes), f64::from(point.values.mean()));
+    let cost = |outstanding| {
+        let refused = 1.0 / accepted_share(point, outstanding) - 1.0;
+        overhead + value * count(point, outstanding) + refused * (overhead + value)
+    };
+    (cost(to) / cost(from)).max(1.0)
 }
 
 /// A key accepts as many of its concurrent writes as one coordinator may keep.

@@ -225,7 +225,7 @@ fn only_the_bytes_of_siblings_and_the_refusals_of_full_keys_may_lower_the_throug
         (&format!("{hot}\nvalue_bytes = 1024")[..], 256, 300.0, &[][..]),
         (&format!("{hot}\nvalue_bytes = 16"), 256, 300.0, &[Law::NoCollapse]),
         (&format!("{hot}\nvalue_bytes = 16"), 1024, 300.0, &[]),
-        (&format!("{hot}\nvalue_bytes = 16"), 1024, 80.0, &[Law::NoCollapse]),
+        (&format!("{hot}\nvalue_bytes = 16"), 1024, 150.0, &[Law::NoCollapse]),
         ("system = 'dynamo'\nkey_distribution = 'fresh'", 1024, 300.0, &[Law::NoCollapse]),
         ("system = 'abd'\nkeys = 16", 1024, 300.0, &[Law::NoCollapse]),
     ] {
@@ -322,6 +322,15 @@ fn retries_are_bounded_by_the_delayed_operations_and_a_probe_for_each_replica() 
             "{cell}"
         );
     }
+    let crowded = &with_fault("replicas = 9\nconnections = 512", "kill-follower");
+    let prompt = |retries| {
+        broken(crowded, &with_sums(open_loop(crowded, |due| Some(due + USUAL_S)), |it| it.retries = retries))
+    };
+    assert_eq!(
+        [prompt(3000), prompt(3300)],
+        [vec![], vec![Law::BoundedRetries]],
+        "a faulty follower needs no search"
+    );
     let deep = &deep_queue("");
     let calm =
         |retries| broken(deep, &with_sums(closed_loop(deep, 1000.0, 1.5, 1.5), |it| it.retries = retries));
