@@ -153,7 +153,9 @@ fn only_a_bound_session_without_unanswered_writes_is_renewed_on_a_new_connection
         let is_renewed = world.driver.sessions[0].writes.id() != id;
         assert_eq!(is_renewed, expected);
         if is_renewed {
-            world.act(|_| true);
+            let [(_, opening), (_, read)] = &world.sent()[..] else { panic!("a read waits for no opening") };
+            assert!(matches!(read, Request::Read(_)));
+            world.execute(0, opening);
             world.deliver();
             assert!(world.driver.links[0].is_probing, "an opening does not show that the replica serves");
         }
