@@ -12,7 +12,6 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-use qlab_machines::machine;
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde::{Deserialize, Serialize};
@@ -20,7 +19,7 @@ use serde::{Deserialize, Serialize};
 /// Bytes of the smallest value: its id.
 pub const VALUE_BYTES_MIN: u32 = 8;
 /// Bytes of the largest value: the store's limit.
-pub const VALUE_BYTES_MAX: u32 = machine::VALUE_BYTES_MAX as u32;
+pub const VALUE_BYTES_MAX: u32 = qlab_kernel::command::VALUE_BYTES_MAX as u32;
 const FILLER_OFFSETS: usize = 4096;
 
 /// Sizes of values. Written and parsed as `256` (bytes) or `64-1024` (uniform, both ends included).

@@ -6,8 +6,7 @@ use bytes::BytesMut;
 use qlab_kernel::batch::BURST_HEADER_BYTES;
 use qlab_kernel::ids::Generation;
 use qlab_kernel::limits::BATCH_BYTES_MAX;
-use qlab_kernel::{Batch, BatchBuilder, Sequence, SessionId};
-use qlab_machines::Command;
+use qlab_kernel::{Batch, BatchBuilder, Command, Sequence, SessionId};
 
 use super::lane::Op;
 use crate::history::{ABSENT, KEY_BYTES, Kind, key_bytes};

@@ -134,7 +134,7 @@ async fn all_connections_lead_to_the_leader_and_follow_when_another_member_leads
         tokio::spawn(members.clone().serve(member, listener));
     }
     let mut put = BytesMut::new();
-    qlab_machines::Command::Put { key: b"k", value: b"v" }.encode(&mut put);
+    qlab_kernel::Command::Put { key: b"k", value: b"v" }.encode(&mut put);
     let mut etcd = Etcd::start(addresses, 2).unwrap();
     for leader in [2, 3] {
         members.leader.store(leader, Ordering::Relaxed);
@@ -158,7 +158,7 @@ async fn an_error_that_leaves_the_outcome_open_is_counted_with_its_message() {
     let mut etcd = Etcd::start(vec![listener.local_addr().unwrap()], 2).unwrap();
     tokio::spawn(members.serve(1, listener));
     await_both(&mut etcd, |event| matches!(event, Event::Up { .. })).await;
-    let put = qlab_machines::Command::Put { key: b"k", value: b"v" }.to_bytes();
+    let put = qlab_kernel::Command::Put { key: b"k", value: b"v" }.to_bytes();
     (0..2).for_each(|link| etcd.send(link, Request::Write(Batch::of(SessionId(2), Sequence(1), &[&put]))));
     let counted = async {
         while etcd.errors().answers().get(FULL) != Some(&2) {

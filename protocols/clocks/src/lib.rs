@@ -1,7 +1,7 @@
 //! Clock synchronisation: physical clocks that know the time within a bound.
 //!
 //! A synchronised clock needs no messages between its readers: it knows the time within an interval, and orders events whose
-//! intervals do not overlap. Logical clocks are in [`qlab_causality`].
+//! intervals do not overlap. Logical clocks are in `qlab-causality`.
 //!
 //! | module | holds |
 //! |---|---|
@@ -18,7 +18,6 @@
 #![forbid(unsafe_code)]
 
 pub mod byzantine;
-mod compat;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 pub mod sync;
@@ -26,5 +25,3 @@ mod system;
 
 #[cfg(feature = "mutants")]
 use simulation::mutants;
-
-pub use compat::*;

@@ -9,8 +9,8 @@ use qlab_kernel::{
     BatchBuilder, Commit, Image, Input, Lsn, NodeId, NodeSet, Request, Seat, Sequence, SessionId, Ticket,
     Time, WallTime,
 };
-use qlab_keys::{ClientKeys, public_key};
-use qlab_pbft::{Authentication, Config, Keyring, Message, Pbft, Prover};
+use qlab_keys::{Authentication, ClientKeys, Keyring, Prover, public_key};
+use qlab_pbft::{Config, Message, Pbft};
 
 const REPLICAS: u16 = 4;
 const COMMAND_BYTES: usize = 64;

@@ -11,13 +11,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use qlab_bft::request::Requests;
 use qlab_kernel::{Effects, Event, Index, NodeId, Time, mutant};
 use qlab_keys::{Digest, Signature};
 
 use crate::Pbft;
 use crate::message::{Message, PrePrepare, acceptance_statement};
 use crate::record::Record;
-use crate::request::Requests;
 use crate::slots::{Acceptance, Accepted, Validity};
 
 /// An entry waits until it has as many requests as all those in flight together, within these bounds. A host stops reading requests at the

@@ -25,6 +25,7 @@ mod votes;
 
 use qlab_bft::byzantine::{any_digest, edit};
 use qlab_bft::quorum::Quorum;
+use qlab_bft::request::Requests;
 use qlab_kernel::{Effects, Index, Input, NodeId, NodeSet, Term, Time};
 use qlab_keys::{Digest, SIGNATURE_BYTES, Signature, Statement};
 use qlab_system::Byzantine;
@@ -34,7 +35,6 @@ use rand_pcg::Pcg32;
 use crate::message::{
     Message, PrePrepare, Prepared, StableCheckpoint, ViewChange, acceptance_statement, checkpoint_statement,
 };
-use crate::request::Requests;
 use crate::{Config, Pbft};
 
 pub use adversary::Adversary;

@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use qlab_bft::request::Requests;
 use qlab_kernel::{Effects, Event, Index, Lsn, NodeId, Time, mutant};
 use qlab_keys::{Digest, Signature};
 use qlab_parts::Snapshot;
@@ -18,7 +19,6 @@ use crate::Pbft;
 use crate::config::Config;
 use crate::message::{Message, Signed, StableCheckpoint, checkpoint_statement};
 use crate::record::Record;
-use crate::request::Requests;
 
 /// The checkpoints that this replica has reached, and the checkpoint messages of its peers.
 #[derive(Debug, Default)]

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use qlab_bft::request::ClientRequest;
 use qlab_kernel::{NodeId, NodeSet, Time};
 use qlab_keys::Digest;
-
-use crate::request::ClientRequest;
 
 /// A relayed copy of a request.
 #[derive(Debug)]

@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 
 use qlab_bft::pool::{Place, Pool};
-use qlab_bft::request::room_beside;
+use qlab_bft::request::{ClientRequest, REQUESTS_MAX, room_beside};
 use qlab_kernel::Time;
 use qlab_kernel::knob::Knob;
 use qlab_keys::Digest;
 
 use crate::config::Config;
-use crate::request::{ClientRequest, REQUESTS_MAX};
 
 /// Requests of one client that a backup keeps.
 const BACKUP_REQUESTS_MAX: Knob = Knob { usual: 64, tiny: 4 };

@@ -6,12 +6,11 @@ mod tests;
 
 use std::sync::Arc;
 
+use qlab_bft::request::{ClientRequest, Requests};
 use qlab_kernel::fields::List;
 use qlab_kernel::{Index, Lane, NodeId, Term, wire};
 use qlab_keys::{Digest, Hasher, Signature, Statement};
 use qlab_parts::snapshot::Chunk;
-
-use crate::request::{ClientRequest, Requests};
 
 pub(crate) use certificate::claim;
 pub use certificate::{NewView, Prepared, Proposal, StableCheckpoint, ViewChange};

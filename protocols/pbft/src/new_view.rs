@@ -4,13 +4,13 @@ use std::borrow::Borrow;
 use std::sync::Arc;
 
 use qlab_bft::quorum::Quorum;
+use qlab_bft::request::Requests;
 use qlab_kernel::{Effects, Event, Index, Lsn, NodeId, Term, Time, mutant};
 use qlab_keys::Digest;
 
 use crate::Pbft;
 use crate::message::{Message, NewView, PrePrepare, Proposal, StableCheckpoint, ViewChange};
 use crate::record::Record;
-use crate::request::Requests;
 
 /// The checkpoint and the proposals with which a view begins. All replicas compute the same plan from the same votes.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,9 +2,8 @@
 
 use std::collections::VecDeque;
 
+use qlab_bft::request::Requests;
 use qlab_kernel::Index;
-
-use crate::request::Requests;
 
 /// Bytes counted for an entry in addition to its requests.
 const ENTRY_BYTES: usize = 128;

@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
+use qlab_bft::request::Requests;
 use qlab_kernel::fields::List;
 use qlab_kernel::{Index, Term, wire};
 use qlab_keys::Digest;
 use qlab_parts::snapshot::Chunk;
 
 use crate::message::{ENTRIES_MAX, PrePrepare, Prepared, StableCheckpoint, ViewChange};
-use crate::request::Requests;
 
 /// One record of the journal.
 #[derive(Clone, Debug, PartialEq, Eq)]

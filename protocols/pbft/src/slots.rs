@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use qlab_bft::request::Requests;
 use qlab_kernel::{Index, Lsn, NodeId, Term, Time, mutant};
 use qlab_keys::{Digest, Signature};
 
 use crate::message::Prepared;
-use crate::request::Requests;
 use crate::vouching::Doubted;
 
 /// Maximum number of bodies kept for one sequence number: that of the prepared digest, and the newest others. A restarted replica

@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use qlab_bft::request::Requests;
 use qlab_kernel::knob::Knob;
 use qlab_kernel::path::Fate;
 use qlab_kernel::{Effects, Index, NodeId, Term, Time};
@@ -19,7 +20,6 @@ use qlab_keys::Digest;
 use crate::Pbft;
 use crate::message::{Message, Proposal};
 use crate::record::Record;
-use crate::request::Requests;
 use crate::slots::Acceptance;
 
 /// Maximum number of entries for which messages are sent again to a replica that makes no progress.

@@ -11,13 +11,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use qlab_bft::request::Requests;
 use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, Index, NodeSet, mutant};
 use qlab_keys::Digest;
 
 use crate::Pbft;
 use crate::message::{Message, Prepared, ViewChange};
-use crate::request::Requests;
 
 /// Maximum number of entries whose requests one voter is asked for in one status interval.
 const ASKED_ENTRIES_MAX: Knob = Knob { usual: 64, tiny: 1 };

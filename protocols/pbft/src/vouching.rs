@@ -26,12 +26,12 @@
 //!   doubter repairs it when it is relayed again. A peer can replace only its own MAC.
 
 use qlab_bft::lately::{Lately, Opinions};
+use qlab_bft::request::ClientRequest;
 use qlab_kernel::{Effects, Index, NodeId, NodeSet, Time};
 use qlab_keys::{Authentication, Digest};
 
 use crate::Pbft;
 use crate::message::{Message, PrePrepare};
-use crate::request::ClientRequest;
 
 /// The opinions on copies. Each may arrive before its copy.
 #[derive(Debug, Default)]

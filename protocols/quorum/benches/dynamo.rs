@@ -4,9 +4,9 @@ use std::hint::black_box;
 
 use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
+use qlab_causality::context::put_update;
 use qlab_causality::{HybridTime, VectorClock};
 use qlab_kernel::{NodeId, Wire};
-use qlab_quorum::dynamo::envelope::put_update;
 use qlab_quorum::dynamo::{Content, Digest, State};
 
 const VALUE_BYTES: usize = 256;

@@ -14,7 +14,7 @@
 //! preference list (*stand-ins*) count for homes that cannot be reached.
 //!
 //! Changes of the membership and virtual nodes are not supported. Compare-and-set and append need consensus and are answered
-//! `MALFORMED`. So is a bare delete command, because it does not carry a context: see [`envelope`].
+//! `MALFORMED`. So is a bare delete command, because it does not carry a context: see `envelope`.
 //!
 //! # Why no update is lost
 //!
@@ -78,7 +78,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`config`] | N, R, W, timeouts, limits |
-//! | [`envelope`] | the encoding of puts and gets; the context of a client |
+//! | `envelope` | the encoding of puts and gets; the context of a client |
 //! | [`content`], [`digest`] | the state of a key; digests of states, and Merkle trees |
 //! | [`message`], [`record`] | messages between replicas, records in the journal |
 //! | `ring` | the preference list of each key |
@@ -119,7 +119,7 @@ pub mod content;
 mod coordinator;
 mod deltas;
 pub mod digest;
-pub mod envelope;
+mod envelope;
 mod full_homes;
 mod handoff;
 mod invariant;

@@ -28,7 +28,6 @@
 #![forbid(unsafe_code)]
 
 pub mod abd;
-mod compat;
 pub mod dynamo;
 pub mod quorums;
 #[cfg(feature = "simulation")]

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use qlab_host::control::Status;
 use qlab_kernel::command::TAKEN;
-use qlab_kernel::{Index, Outcome, Request};
+use qlab_kernel::{Command, Index, Outcome, Request};
 use qlab_loadgen::internal::{Job, run_job};
 use qlab_loadgen::run::Spec;
 use qlab_loadgen::targets::memory::{Engine, Memory, Store};
 use qlab_loadgen::values::value_id;
 use qlab_machines::answers::outcomes_bytes;
-use qlab_machines::{Answers, Command, kv, lock};
+use qlab_machines::{Answers, kv, lock};
 use qlab_products::client::Failure;
 use qlab_report::Verdict;
 

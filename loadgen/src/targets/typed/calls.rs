@@ -9,8 +9,8 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use qlab_kernel::client::AnswerBuilder;
-use qlab_kernel::{Burst, Index, Outcome, Refusal, Request, Sequence, SessionId};
-use qlab_machines::{Command, kv};
+use qlab_kernel::{Burst, Command, Index, Outcome, Refusal, Request, Sequence, SessionId};
+use qlab_machines::kv;
 use qlab_products::client::{Client, Failure, Outcomes, Pending, Read};
 use tokio::task::coop::unconstrained;
 

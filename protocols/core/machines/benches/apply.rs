@@ -4,9 +4,9 @@
 //! hash of the history alone: the difference between follower and the last two is the session's bookkeeping.
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use qlab_kernel::{Batch, BatchBuilder, Index, Sequence, SessionId};
+use qlab_kernel::{Batch, BatchBuilder, Command, Index, Sequence, SessionId};
 use qlab_machines::answers::{Frames, NoClients};
-use qlab_machines::{Command, Kv, Machine, Service};
+use qlab_machines::{Kv, Machine, Service};
 
 const KEYS: u64 = 10_000;
 const COMMANDS: u64 = 64;

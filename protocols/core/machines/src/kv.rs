@@ -17,12 +17,13 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use qlab_kernel::command::VALUE_BYTES_MAX;
 use qlab_kernel::limits::COMMAND_BYTES_MAX;
-use qlab_kernel::{Image, Outcome, Reader, Section, Wire, WireError};
+use qlab_kernel::{Command, Image, Outcome, Reader, Section, Wire, WireError};
 
-use crate::machine::{MACHINE_BYTES_MAX, VALUE_BYTES_MAX};
+use crate::machine::MACHINE_BYTES_MAX;
 use crate::pages::{HEADER_BYTES, Pages};
-use crate::{Command, Machine, Value};
+use crate::{Machine, Value};
 
 pub use qlab_kernel::command::{
     ABSENT, APPENDED, DELETED, FOUND, FULL, KEY_BYTES_MAX, MISMATCH, STORED, SWAPPED, TOO_LARGE,

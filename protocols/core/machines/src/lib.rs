@@ -39,5 +39,4 @@ pub use application::{Application, MachineKind};
 pub use kv::Kv;
 pub use lock::Locks;
 pub use machine::{Machine, Value};
-pub use qlab_kernel::{Command, command};
 pub use service::{RestoreError, Service};

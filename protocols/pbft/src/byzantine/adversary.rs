@@ -21,6 +21,7 @@ mod view_changes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use qlab_bft::request::{ClientRequest, Requests};
 use qlab_kernel::{Effects, Index, Input, NodeId, NodeSet, Term, Time};
 use qlab_system::Byzantine;
 use rand::RngExt;
@@ -30,7 +31,6 @@ use super::primaries::Place;
 use super::{Forger, edit};
 use crate::Pbft;
 use crate::message::{Message, NUMBERS_MAX, PrePrepare};
-use crate::request::{ClientRequest, Requests};
 use budgets::Budgets;
 use knowledge::Knowledge;
 use tactics::{Tactics, VotedView};

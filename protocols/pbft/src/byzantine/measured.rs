@@ -53,8 +53,8 @@ mod tests {
 
     use crate::Config;
     use crate::message::PrePrepare;
-    use crate::request::{ClientRequest, Requests};
     use bytes::Bytes;
+    use qlab_bft::request::{ClientRequest, Requests};
     use qlab_kernel::{Index, Input, Lsn, NodeId, Request, Sequence, SessionId, Term, Ticket};
     use qlab_keys::{Digest, Keyring, SIGNATURE_BYTES, Signature};
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use qlab_bft::byzantine::commands_of;
+use qlab_bft::request::Requests;
 use qlab_kernel::{Effects, Index, Input, NodeId, NodeSet, Term, Time};
 use qlab_keys::{Digest, Signature};
 use qlab_system::Byzantine;
@@ -14,7 +15,6 @@ use rand_pcg::Pcg32;
 use super::measured::relayed;
 use super::{Forger, VotingForAll, edit};
 use crate::message::{Message, PrePrepare, Prepared, Signed, ViewChange, acceptance_statement};
-use crate::request::Requests;
 use crate::{Config, Pbft};
 
 /// One of the clients below this number is censored: low numbers are the most likely to exist in a world.

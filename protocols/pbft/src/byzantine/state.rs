@@ -1,6 +1,7 @@
 //! Attacks on the state: wrong checkpoints, snapshot chunks and request bodies, and wrong answers to clients.
 
 use qlab_bft::byzantine::{corrupted, skip_entries, with_invalid_proofs};
+use qlab_bft::request::Requests;
 use qlab_kernel::{Effects, Time};
 use qlab_system::Byzantine;
 use rand::RngExt;
@@ -9,7 +10,6 @@ use rand_pcg::Pcg32;
 use super::{Forger, any_digest, edit};
 use crate::Pbft;
 use crate::message::{Message, PrePrepare};
-use crate::request::Requests;
 
 /// Signs checkpoints with random digests, and sends wrong snapshot chunks and hashes.
 #[derive(Debug)]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use qlab_bft::request::Requests;
 use qlab_engine::Setup;
 use qlab_engine::mutants::{LEADERS_CHANGE, Mutant, mutant};
 use qlab_kernel::{Effects, Index, NodeId, Seat, Term, Time};
@@ -11,7 +12,6 @@ use qlab_keys::Digest;
 use super::keys;
 use crate::byzantine::draw_adversary;
 use crate::demands::Demands;
-use crate::request::Requests;
 use crate::{Config, Message, Pbft};
 
 /// Faults that make replicas forget what is not durable.

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use qlab_bft::request::Requests;
 use qlab_driver::cluster::reliable;
 use qlab_kernel::{Batch, Event, Index, NodeId, NodeSet, Term};
 use qlab_keys::{Digest, SIGNATURE_BYTES, Signature};
 use qlab_pbft::message::{NewView, PrePrepare, Prepared, StableCheckpoint, ViewChange};
-use qlab_pbft::request::Requests;
 use qlab_pbft::{Config, Message, Record};
 
 use crate::world::{SECOND, World, as_received, clients, config, lose};

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use qlab_bft::request::Requests;
 use qlab_kernel::{Event, Index, NodeId, Term};
 use qlab_keys::{Digest, SIGNATURE_BYTES, Signature};
 use qlab_pbft::Message;
 use qlab_pbft::message::{
     NewView, Prepared, Proposal, StableCheckpoint, ViewChange, acceptance_statement, checkpoint_statement,
 };
-use qlab_pbft::request::Requests;
 
 use crate::world::{World, config};
 

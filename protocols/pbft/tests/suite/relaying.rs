@@ -5,9 +5,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use qlab_bft::request::ClientRequest;
 use qlab_kernel::{Batch, NodeId, Request, Term};
 use qlab_pbft::message::acceptance_statement;
-use qlab_pbft::request::ClientRequest;
 use qlab_pbft::{Config, Message};
 
 use crate::world::{SECOND, World, as_received, config, lose, partly_valid, signed};

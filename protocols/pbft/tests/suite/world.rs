@@ -4,12 +4,12 @@ use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use bytes::Bytes;
+use qlab_bft::request::{ClientRequest, Requests};
 use qlab_driver::cluster::Cluster;
 use qlab_kernel::{Batch, Commit, Index, Input, NodeId, Request, Sequence, SessionId, Term, Ticket};
-use qlab_keys::MAC_BYTES;
+use qlab_keys::{Authentication, Keyring, MAC_BYTES, Prover};
 use qlab_pbft::message::{PrePrepare, acceptance_statement};
-use qlab_pbft::request::{ClientRequest, Requests};
-use qlab_pbft::{Authentication, Config, Keyring, Message, Pbft, Prover};
+use qlab_pbft::{Config, Message, Pbft};
 
 pub(crate) const REPLICAS: usize = 4;
 pub(crate) const CLIENTS: usize = 4;

@@ -6,8 +6,6 @@ use qlab_parts::internal::Scratch;
 
 use super::content::{Content, State};
 
-pub use crate::compat::*;
-
 /// Encodes a state as the result of a get command.
 pub(crate) fn reading(state: &State, scratch: &mut Scratch) -> Bytes {
     scratch.write(super::content::state_bytes(state), |bytes| {
@@ -21,6 +19,7 @@ pub(crate) fn reading(state: &State, scratch: &mut Scratch) -> Bytes {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use qlab_causality::context::{Reading, Update};
 
     use super::super::content::tests::any_state;
     use super::*;

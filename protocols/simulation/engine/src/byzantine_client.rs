@@ -4,9 +4,8 @@
 
 use bytes::Bytes;
 use qlab_kernel::ids::Generation;
-use qlab_kernel::{Batch, BatchBuilder, NodeId, NodeSet, Request, Sequence, SessionId};
+use qlab_kernel::{Batch, BatchBuilder, Command, NodeId, NodeSet, Request, Sequence, SessionId};
 use qlab_keys::MAC_BYTES;
-use qlab_machines::Command;
 use rand::RngExt;
 use rand_pcg::Pcg32;
 

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use qlab_driver::{News, Replica};
 use qlab_journal::{FaultDisk, Identity, Journal, JournalError, JournalOptions, MemoryDisk};
 use qlab_kernel::{
-    Chain, Effects, Event, Index, Input, Lsn, NodeId, Outgoing, Protocol, Seat, SessionId, Time, WallTime,
-    Wire,
+    Chain, Command, Effects, Event, Index, Input, Lsn, NodeId, Outgoing, Protocol, Seat, SessionId, Time,
+    WallTime, Wire,
 };
-use qlab_machines::{Application, Command, Machine as _, kv};
+use qlab_machines::{Application, Machine as _, kv};
 
 use crate::client_answers::{ClientAnswers, ClientNumber};
 

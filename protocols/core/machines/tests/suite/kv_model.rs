@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use qlab_kernel::{Outcome, Section};
+use qlab_kernel::{Command, Outcome, Section};
 use qlab_machines::kv::{ABSENT, APPENDED, DELETED, FOUND, MISMATCH, STORED, SWAPPED};
-use qlab_machines::{Command, Kv, Machine};
+use qlab_machines::{Kv, Machine};
 
 #[derive(Clone, Debug)]
 enum Step {

@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use qlab_kernel::client::{Answer, AnswerBody, answers};
-use qlab_kernel::{Batch, BatchBuilder, Chain, Index, Outcome, Section, Sequence, SessionId, Term};
+use qlab_kernel::command::VALUE_BYTES_MAX;
+use qlab_kernel::{Batch, BatchBuilder, Chain, Command, Index, Outcome, Section, Sequence, SessionId, Term};
 use qlab_machines::answers::{Frames, NoClients};
 use qlab_machines::kv::{ABSENT, APPENDED, FOUND, STORED};
-use qlab_machines::machine::VALUE_BYTES_MAX;
-use qlab_machines::{Command, Kv, RestoreError, Service};
+use qlab_machines::{Kv, RestoreError, Service};
 
 const ALICE: SessionId = SessionId(1);
 const BOB: SessionId = SessionId(2);

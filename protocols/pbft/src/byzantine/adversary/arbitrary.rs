@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use qlab_bft::request::Requests;
 use qlab_kernel::{Index, Term};
 use qlab_keys::Digest;
 use rand::RngExt;
@@ -12,7 +13,6 @@ use super::tactics::Evidence;
 use super::{Adversary, Progress, pick};
 use crate::byzantine::any_digest;
 use crate::message::{Message, ViewChange};
-use crate::request::Requests;
 
 /// Copies of a request for data that exceed a small budget.
 const FLOOD_COPIES: usize = 12;

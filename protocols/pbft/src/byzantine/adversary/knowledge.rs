@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use qlab_bft::request::{ClientRequest, Requests};
 use qlab_kernel::{Index, NodeId, NodeSet, Term};
 use qlab_keys::{Digest, Signature, Statement};
 
@@ -11,7 +12,6 @@ use crate::message::{
     Message, NewView, PrePrepare, Prepared, Signed, StableCheckpoint, ViewChange, acceptance_statement,
     checkpoint_statement,
 };
-use crate::request::{ClientRequest, Requests};
 
 /// The signatures over one statement.
 type Signatures = BTreeMap<NodeId, Signature>;

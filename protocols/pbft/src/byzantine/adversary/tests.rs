@@ -1,12 +1,12 @@
 use qlab_kernel::Lsn;
-use qlab_keys::{Claim, Digest, Signer, Statement};
+use qlab_keys::{Claim, Digest, Keyring, Signer, Statement};
 use rand::SeedableRng;
 
 use super::tactics::{Evidence, KINDS};
 use super::*;
+use crate::Config;
 use crate::byzantine::{ConstantViewChanges, FalseNewViews, FalseVotes};
 use crate::message::{Signed, StableCheckpoint, ViewChange, acceptance_statement, checkpoint_statement};
-use crate::{Config, Keyring};
 
 const FIRST: Digest = Digest([1; 32]);
 const SECOND: Digest = Digest([2; 32]);

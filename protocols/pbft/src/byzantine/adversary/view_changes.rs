@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use qlab_bft::request::Requests;
 use qlab_kernel::{Index, Term};
 use qlab_keys::Digest;
 use rand::RngExt;
@@ -13,7 +14,6 @@ use super::{Adversary, pick};
 use crate::byzantine::any_digest;
 use crate::message::{Message, NewView, StableCheckpoint, ViewChange};
 use crate::new_view::plan;
-use crate::request::Requests;
 
 impl Adversary {
     /// A vote of the adversary. It is valid unless its evidence is forged.

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
+use qlab_bft::request::Requests;
 use qlab_engine::laws::{ObservedBurst, Verdict, Violation, broken};
 use qlab_kernel::{Index, Lsn, NodeSet, Term};
 use qlab_keys::Digest;
@@ -13,7 +14,6 @@ use super::b3_certificates::prove;
 use super::ledger::{Certificate, Ledger};
 use crate::Pbft;
 use crate::message::{Message, NewView, StableCheckpoint, ViewChange, checkpoint_statement};
-use crate::request::Requests;
 
 const PROPOSALS: &str = "B5 a new view contains exactly the proposals that its votes require";
 const FOLLOWED: &str = "B5 a replica signs nothing against the new view that it entered";

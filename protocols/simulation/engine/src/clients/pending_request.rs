@@ -6,8 +6,7 @@ use qlab_causality::context::ClientContext;
 use qlab_checker::{ABSENT, Function, Operation};
 use qlab_kernel::client::Answer;
 use qlab_kernel::ids::Generation;
-use qlab_kernel::{Batch, BatchBuilder, NodeId, Request, Sequence, SessionId, Time};
-use qlab_machines::Command;
+use qlab_kernel::{Batch, BatchBuilder, Command, NodeId, Request, Sequence, SessionId, Time};
 
 /// Attempts in which a request is repeated whole.
 const WHOLE_ATTEMPTS: u32 = 8;

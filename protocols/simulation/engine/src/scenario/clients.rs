@@ -4,8 +4,10 @@ use bytes::Bytes;
 use qlab_checker::{ABSENT, History, Operation};
 use qlab_kernel::client::{Answer, AnswerBody};
 use qlab_kernel::command::TAKEN;
-use qlab_kernel::{Batch, BatchBuilder, NodeId, Outcome, Refusal, Request, Sequence, SessionId, Ticket};
-use qlab_machines::{Command, kv};
+use qlab_kernel::{
+    Batch, BatchBuilder, Command, NodeId, Outcome, Refusal, Request, Sequence, SessionId, Ticket,
+};
+use qlab_machines::kv;
 use qlab_parts::Votes;
 
 use super::command::{Answered, GivenLog};
