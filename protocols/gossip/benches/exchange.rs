@@ -6,7 +6,7 @@ use std::hint::black_box;
 use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
 use qlab_gossip::key::Key;
-use qlab_gossip::membership::Incarnation;
+use qlab_gossip::member_state::Incarnation;
 use qlab_gossip::message::Body;
 use qlab_gossip::store::Store;
 use qlab_gossip::{Actor, Config, Life, Message};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use qlab_kernel::{Effects, Event, NodeId, Protocol};
 
-use crate::membership::Health;
+use crate::member_state::Health;
 use crate::{Actor, Node};
 
 /// The state that observers have already been notified of.

@@ -64,12 +64,11 @@
 //! | [`crdt`], [`objects`] | the data types, and their mapping to entries |
 //! | [`history`] | random histories of an object, and the value that its specification demands |
 //! | [`membership`], [`member_state`] | SWIM |
-//! | [`message`], [`record`] | messages between nodes, and the durable record |
+//! | [`message`] | messages between nodes |
 //! | [`node`] | one node of a cluster of any size |
 //! | `events` | events for observers |
 //! | `system` | what the laboratory must know for a measurement |
 //! | `simulation` | configurations, invariants across replicas, and seeded bugs for the simulator; the default feature `simulation` |
-//! | `compat` | paths of earlier releases, and their protocol [`Gossip`], which the laboratory does not run |
 //!
 //! # Trade-offs
 //!
@@ -82,7 +81,6 @@
 
 #![forbid(unsafe_code)]
 
-mod compat;
 pub mod config;
 pub mod crdt;
 pub mod delta;
@@ -97,7 +95,6 @@ pub mod membership;
 pub mod message;
 pub mod node;
 pub mod objects;
-pub mod record;
 pub mod roster;
 #[cfg(feature = "simulation")]
 pub mod simulation;
@@ -107,12 +104,10 @@ mod system;
 #[cfg(feature = "mutants")]
 use simulation::mutants;
 
-pub use compat::gossip::Gossip;
 pub use config::{Config, Exchange};
 pub use identity::{Actor, Life};
 pub use kv::GossipStore;
 pub use message::Message;
 pub use node::{Node, WriteError};
 pub use objects::{Object, Operation};
-pub use record::Record;
 pub use roster::Roster;

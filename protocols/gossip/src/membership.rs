@@ -23,7 +23,7 @@ use crate::config::log2_ceil;
 use crate::message::Body;
 use crate::{Config, Life, Roster};
 
-pub use crate::compat::membership::*;
+use crate::member_state::{Health, Incarnation, MemberState, RUMOURS_PER_MESSAGE_MAX, Rumour};
 use probe::Probe;
 use rumours::Rumours;
 use suspicions::Suspicions;

@@ -7,8 +7,6 @@ use crate::delta::Delta;
 use crate::digest::{Digest, Summaries, Summary};
 use crate::member_state::{Incarnation, RUMOURS_PER_MESSAGE_MAX, Rumour};
 
-pub use crate::compat::message::*;
-
 /// One message: its body, and the membership data that travels along with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {

@@ -1,5 +1,5 @@
 //! One gossiping node: rounds of anti-entropy, membership, objects. The size of the cluster is not limited. Hosts drive a node
-//! through [`GossipStore`](crate::GossipStore) or [`Gossip`](crate::Gossip), large simulations drive it directly.
+//! through [`GossipStore`](crate::GossipStore), large simulations drive it directly.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -10,12 +10,14 @@ use qlab_kernel::{NodeId, Seat, Sink, Time};
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
+use crate::delta::{Delta, Entry, encoded_bytes};
 use crate::digest::{Digest, Summary};
 use crate::key::{Key, Kind, NAME_BYTES_MAX};
-use crate::membership::{Counters, MemberState, Membership, Rumour};
-use crate::message::{Body, Message, encoded_bytes};
+use crate::member_state::{MemberState, Rumour};
+use crate::membership::{Counters, Membership};
+use crate::message::{Body, Message};
 use crate::objects::{Object, Objects, Operation};
-use crate::store::{Delta, Entry, Store};
+use crate::store::Store;
 use crate::{Actor, Config, Exchange, Life, Roster};
 
 /// Messages to send, each with its receiver.

@@ -12,9 +12,8 @@ use qlab_kernel::{Sink, Wire, WireError, mutant};
 
 use crate::Actor;
 use crate::crdt::{Crdt, ELEMENT_BYTES_MAX, GCounter, GrowSet, LwwRegister, MvRegister, OrSet, PnCounter};
-use crate::delta::encoded_bytes;
+use crate::delta::{Entry, encoded_bytes};
 use crate::key::{Key, Kind};
-use crate::store::Entry;
 
 /// An object's state, or a delta of it.
 #[derive(Clone, Debug, PartialEq, Eq)]

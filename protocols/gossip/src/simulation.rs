@@ -21,9 +21,9 @@ use self::laws::gossip_store::GossipStoreLaws;
 use crate::{Config, Exchange, GossipStore, Node, Operation, kv};
 
 /// Least upper end of the time between two actions.
-pub(crate) const THINK_MAX_MIN: Duration = Duration::from_millis(50);
+const THINK_MAX_MIN: Duration = Duration::from_millis(50);
 /// Time for hundreds of rounds, and for each node to suspect every dead one.
-pub(crate) const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Subject for GossipStore {
     type Laws = GossipStoreLaws;
@@ -85,7 +85,7 @@ impl Subject for GossipStore {
 }
 
 /// Messages and digests are small, so that both are cut. Tombstones are collected soon, so that nodes miss many deletions.
-pub(crate) fn node_config(chance: &mut Pcg32) -> Config {
+fn node_config(chance: &mut Pcg32) -> Config {
     let probe_interval = Duration::from_millis(pick(chance, &[60, 120]));
     Config {
         exchange: pick(chance, &[Exchange::Push, Exchange::Pull, Exchange::PushPull]),
@@ -104,7 +104,7 @@ pub(crate) fn node_config(chance: &mut Pcg32) -> Config {
 }
 
 /// A random operation on an object.
-pub(crate) fn operate(node: &mut Node, now: Time, chance: &mut Pcg32) {
+fn operate(node: &mut Node, now: Time, chance: &mut Pcg32) {
     let some_bytes = |chance: &mut Pcg32| Bytes::from(vec![chance.random_range(0..20_u8); 30]);
     let name = Bytes::from_static(b"object");
     // An operation is refused if it does not fit any more. The laws are about accepted ones.

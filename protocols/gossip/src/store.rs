@@ -24,7 +24,7 @@ use crate::delta::encoded_bytes;
 use crate::digest::{Digest, Summary};
 use crate::key::Key;
 
-pub use crate::compat::store::*;
+use crate::delta::{DELTA_HEADER_BYTES, Delta, Entry};
 use writer_entries::WriterEntries;
 
 /// Maximum number of writers whose entries a node stores. Every life of every node is a writer.

@@ -2,7 +2,7 @@
 
 pub use qlab_clocks::sync::Clock;
 pub use qlab_epaxos::EPaxos;
-pub use qlab_gossip::{Gossip, GossipStore};
+pub use qlab_gossip::GossipStore;
 pub use qlab_jolteon::Jolteon;
 pub use qlab_paxos::{CasPaxos, MultiPaxos, Paxos};
 pub use qlab_pbft::Pbft;

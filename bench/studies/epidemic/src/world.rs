@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
-use qlab_gossip::message::encoded_bytes;
+use qlab_gossip::delta::encoded_bytes;
 use qlab_gossip::node::Outbox;
 use qlab_gossip::{Config, Life, Message, Node, Roster};
 use qlab_kernel::{NodeId, Time};

@@ -12,7 +12,7 @@ use crate::Life;
 /// One journal record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// The node began a life. It is encoded like the [record of a node without a store](crate::Record), whose journal therefore opens.
+    /// The node began a life. Its encoding is the bare number, which was the only record of the earliest journals.
     Life(Life),
     /// The store changed.
     Store(Change),

@@ -55,7 +55,7 @@ impl Rumours {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::membership::Health;
+    use crate::member_state::Health;
 
     #[test]
     fn the_least_sent_rumour_comes_first_and_each_is_sent_a_limited_number_of_times() {

@@ -3,7 +3,7 @@
 #![cfg(feature = "simulation")]
 
 use qlab_engine::Setup;
-use qlab_gossip::{Gossip, GossipStore};
+use qlab_gossip::GossipStore;
 use qlab_testing::control::Control;
 use qlab_testing::seeds::{check_drawn_fields, check_equal_seeds};
 use qlab_testing::swarm::{check_without_faults, expect_events, expect_without_leader, swarm};
@@ -18,7 +18,7 @@ fn gossip_breaks_no_law_in_a_swarm_and_every_fault_and_event_occurs() {
 /// Dots and versions are numbered within a life. If a node starts the same life twice, it uses numbers twice.
 #[test]
 fn gossip_uses_numbers_twice_if_a_node_rejoins_with_an_empty_disk() {
-    Control::<Gossip> {
+    Control::<GossipStore> {
         nodes: [5, 5],
         with_defect: || Setup { rejoins_empty: true, ..Setup::default() },
         without_defect: Setup::default,

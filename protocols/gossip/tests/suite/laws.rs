@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use proptest::test_runner::{Config as Cases, TestRng, TestRunner};
+use qlab_gossip::delta::Delta;
 use qlab_gossip::history::{Delivery, History, KINDS, Step, value};
 use qlab_gossip::key::{Key, Kind};
-use qlab_gossip::store::{Delta, Store};
+use qlab_gossip::store::Store;
 use qlab_gossip::{Actor, Life, Object};
 use qlab_kernel::NodeId;
 use rand::RngExt;

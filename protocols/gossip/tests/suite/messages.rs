@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use proptest::prelude::*;
+use qlab_gossip::delta::{Delta, Entry, encoded_bytes};
 use qlab_gossip::digest::{Digest, Summary};
 use qlab_gossip::key::{Key, Kind};
-use qlab_gossip::membership::{Health, Incarnation, MemberState, Rumour};
-use qlab_gossip::message::{Body, ENVELOPE_BYTES_MAX, encoded_bytes};
-use qlab_gossip::store::{Delta, Entry};
+use qlab_gossip::member_state::{Health, Incarnation, MemberState, Rumour};
+use qlab_gossip::message::{Body, ENVELOPE_BYTES_MAX};
 use qlab_gossip::{Actor, Life, Message, Object};
 use qlab_kernel::{NodeId, Wire};
 

@@ -351,8 +351,7 @@ fn commands_that_need_consensus_are_malformed() {
 
 #[test]
 fn the_journal_of_a_node_without_a_store_opens() {
-    let stored = qlab_gossip::Record(Life(7)).to_bytes();
-    assert_eq!(stored[..], [7, 0, 0, 0]);
+    let stored = vec![7, 0, 0, 0];
     assert_eq!(Record::decode_all(stored.into()), Ok(Record::Life(Life(7))));
 }
 

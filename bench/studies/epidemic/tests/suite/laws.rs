@@ -6,7 +6,7 @@ use bytes::Bytes;
 use qlab_epidemic::{Network, World};
 use qlab_gossip::history::{Value, value};
 use qlab_gossip::key::{Key, Kind};
-use qlab_gossip::membership::Health;
+use qlab_gossip::member_state::Health;
 use qlab_gossip::{Actor, Config, Exchange, Life, Operation};
 use qlab_kernel::NodeId;
 use rand::RngExt;

@@ -7,8 +7,8 @@
 use qlab_engine::laws::{Verdict, Violation, broken};
 use qlab_kernel::NodeId;
 
-use crate::membership::{Health, Incarnation};
-use crate::store::Entry;
+use crate::delta::Entry;
+use crate::member_state::{Health, Incarnation};
 use crate::{Actor, Node};
 
 const INCARNATION: &str = "S1 only a node itself raises its incarnation";
