@@ -424,7 +424,7 @@ mod tests {
 
     #[test]
     fn the_options_that_sites_set_are_valid_for_every_system() {
-        let has_clients = |name: &&&str| systems::about(name).unwrap().keys != systems::Keys::Nothing;
+        let has_clients = |name: &&&str| systems::about(name).unwrap().keys != qlab_system::Keys::Nothing;
         let systems: Vec<_> = systems::NAMES.iter().filter(has_clients).collect();
         for sites in ["london+ireland", "sao-paulo+singapore+tokyo"] {
             plan(&format!("system = {systems:?}\nsites = \"{sites}\"")).unwrap();

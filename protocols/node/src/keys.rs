@@ -11,8 +11,6 @@ use qlab_system::ClientRules;
 use qlab_transport::{Fingerprint, Identity};
 use serde::{Deserialize, Serialize};
 
-pub use crate::compat::keys::*;
-
 const CODES: &str = "quorumlab 2026-11 secret behind the codes of a replica's clients";
 
 /// The credentials of a client of a Byzantine system, in which neither the client nor any single replica is trusted.
@@ -90,11 +88,14 @@ fn code_key(replica: &Identity, client: Fingerprint) -> [u8; 32] {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use qlab_host::keys::PublicKey;
     use qlab_kernel::{Batch, Protocol, Request, Sequence, SessionId};
     use qlab_keys::request_statement;
     use qlab_pbft::Pbft;
+    use qlab_system::System;
 
     use super::*;
+    use crate::options;
 
     fn config(node: u16, replicas: &[Identity], client: &Identity) -> Config {
         Config {
@@ -117,10 +118,10 @@ mod tests {
             seed: 7,
             hash_key: 0,
             emulated_link: false,
-            distances: crate::config::Distances::default(),
+            distances: qlab_host::config::Distances::default(),
             round_trip_us: 0,
             spin_us: 0,
-            oscillator: crate::clock::Oscillator::default(),
+            oscillator: qlab_host::clock::Oscillator::default(),
         }
     }
 
@@ -136,8 +137,9 @@ mod tests {
             [("macs", Authentication::Macs), ("signatures", Authentication::Signatures)]
         {
             let options = toml::Table::from_iter([("authentication".to_owned(), name.into())]);
+            let rules = Pbft::client_rules(&options::read::<Pbft>(&options).unwrap(), 4).unwrap();
             let proof = |client: &Identity| -> Bytes {
-                let credentials = credentials(Pbft::NAME, &options, &replicas, client).unwrap().unwrap();
+                let credentials = Credentials::new(rules, &replicas, client);
                 assert_eq!(credentials.votes().matching(), 2);
                 credentials.prover().prove(&request())
             };
@@ -160,11 +162,5 @@ mod tests {
         let key = PublicKey::of(&replicas[1]);
         assert_eq!(key.to_string().parse(), Ok(key));
         assert!("abc".parse::<PublicKey>().is_err());
-    }
-
-    #[test]
-    fn systems_that_tolerate_no_byzantine_replicas_need_no_credentials() {
-        let client = Identity::generate().unwrap();
-        assert!(credentials("raft", &toml::Table::new(), &[], &client).unwrap().is_none());
     }
 }

@@ -5,20 +5,17 @@
 //! | [`systems`] | the list of built-in systems |
 //! | [`entry`] | a system as a value |
 //! | `options` | reads the options of a system |
-//! | [`process`] | the replica process of a system |
+//! | `process` | the replica process of a system |
 //! | [`byzantine`] | a replica process that violates the protocol on order |
 //! | [`keys`] | the keys of replicas and clients, derived from identities |
 
 #![forbid(unsafe_code)]
 
 pub mod byzantine;
-mod compat;
 pub mod entry;
 #[doc(hidden)]
 pub mod internal;
 pub mod keys;
 mod options;
-pub mod process;
+mod process;
 pub mod systems;
-
-pub use compat::{Tamper, clock, config, control};

@@ -6,8 +6,6 @@ use qlab_system::System;
 use qlab_transport::Identity;
 
 use crate::byzantine::{ByzantineReplica, OrderedBehaviour};
-
-pub use crate::compat::process::*;
 use crate::keys;
 
 /// Runs a correct replica.
@@ -28,7 +26,7 @@ pub(crate) fn serve_byzantine<S: System>(config: &Config) -> anyhow::Result<()> 
 
 /// The protocol's configuration, from the options in `config` and this replica's keys. Fails if the system does not support the state
 /// machine.
-pub fn options<S: System>(config: &Config) -> anyhow::Result<S::Config> {
+fn options<S: System>(config: &Config) -> anyhow::Result<S::Config> {
     S::ABOUT.check_machine(config.machine.parse()?)?;
     let (spares, replicas) = (usize::from(config.spares), config.replicas.len());
     anyhow::ensure!(spares < replicas, "spares is {spares}, but there are only {replicas} replicas");

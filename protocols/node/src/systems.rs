@@ -8,9 +8,12 @@ pub use qlab_paxos::{CasPaxos, MultiPaxos, Paxos};
 pub use qlab_pbft::Pbft;
 pub use qlab_quorum::{Abd, Dynamo};
 pub use qlab_raft::Raft;
+// For `with_system!`.
+pub use qlab_system::System;
+use qlab_system::{About, OptionsError};
 pub use qlab_unreplicated::Unreplicated;
 
-pub use crate::compat::systems::*;
+use crate::entry;
 
 /// Selects a system by name. `with_system!(name, S => f::<S>())` evaluates the expression with the system's type as `S`. The
 /// result is `Some` of its value, or `None` if no system has that name. `with_system!(names)` is the array of all names.
@@ -37,3 +40,8 @@ macro_rules! with_system {
 
 /// The names of the built-in systems.
 pub const NAMES: &[&str] = &with_system!(names);
+
+/// The properties of the built-in system with this name.
+pub fn about(name: &str) -> Result<&'static About, OptionsError> {
+    Ok(entry::find(&entry::builtin(), name)?.about)
+}

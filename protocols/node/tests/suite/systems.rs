@@ -2,7 +2,17 @@
 
 use qlab_kernel::Protocol;
 use qlab_machines::MachineKind;
-use qlab_node::systems::{Jolteon, MultiPaxos, NAMES, Raft, Unreplicated, check, check_machine};
+use qlab_node::entry::{self, Configured};
+use qlab_node::systems::{Jolteon, MultiPaxos, NAMES, Raft, Unreplicated, about};
+use qlab_system::{Options, OptionsError};
+
+fn check(system: &str, options: &Options, replicas: usize) -> Result<Configured, OptionsError> {
+    (entry::find(&entry::builtin(), system)?.configure)(options, replicas)
+}
+
+fn check_machine(system: &str, machine: MachineKind) -> Result<(), OptionsError> {
+    about(system)?.check_machine(machine)
+}
 
 fn error_message(system: &str, options: &str) -> String {
     check(system, &options.parse().unwrap(), 3).unwrap_err().to_string()
@@ -42,6 +52,11 @@ fn errors_name_the_invalid_option_and_the_valid_values() {
     assert!(error_message("pbft", "authentication = \"trust\"").contains("`macs` or `signatures`"));
     let signed = "authentication = \"signatures\"\nwindow_entries = 1";
     assert!(check("pbft", &signed.parse().unwrap(), 4).is_ok());
+}
+
+#[test]
+fn systems_that_tolerate_no_byzantine_replicas_have_no_rules_for_clients() {
+    assert!(check("raft", &Options::new(), 3).unwrap().client_rules.is_none());
 }
 
 #[test]
