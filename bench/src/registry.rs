@@ -4,8 +4,7 @@ use std::sync::OnceLock;
 
 use qlab_engine::Subject;
 use qlab_engine::subject::contradiction;
-use qlab_node::entry::{self, Entry};
-use qlab_node::internal::{Hooks, Variant};
+use qlab_node::entry::{self, Entry, Variant};
 use qlab_system::{About, Counter, Options, OptionsError, System};
 
 /// The flags of the command line list the systems, and clap makes their parsers without any argument. So a process has one registry.
@@ -14,12 +13,12 @@ static INSTALLED: OnceLock<Registry> = OnceLock::new();
 /// The systems that a program can measure and simulate.
 #[derive(Clone, Debug)]
 pub struct Registry {
-    systems: Vec<(Entry, Hooks)>,
+    systems: Vec<Entry>,
 }
 
 /// The built-in systems.
 pub fn builtin() -> Registry {
-    Registry { systems: entry::builtin().into_iter().zip(Hooks::builtin()).collect() }
+    Registry { systems: entry::builtin() }
 }
 
 /// Whether a system is one of those.
@@ -37,7 +36,7 @@ impl Registry {
         if let Some(reason) = self.obstacle(&S::ABOUT, S::COUNTERS).or_else(contradiction::<S>) {
             panic!("cannot add the system {:?}: {reason}", S::ABOUT.name);
         }
-        self.systems.push((Entry::of::<S>(), Hooks::of::<S>()));
+        self.systems.push(Entry::of::<S>());
         self
     }
 
@@ -68,12 +67,12 @@ impl Registry {
     }
 
     pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> + Clone {
-        self.systems.iter().map(|(entry, _)| entry)
+        self.systems.iter()
     }
 
     /// The error lists all names.
     pub(crate) fn find(&self, name: &str) -> Result<Entry, OptionsError> {
-        entry::find(&Vec::from_iter(self.entries().copied()), name)
+        entry::find(&self.systems, name)
     }
 
     pub(crate) fn entry(&self, name: &str) -> Option<&Entry> {
@@ -82,21 +81,17 @@ impl Registry {
 
     /// Most peers that a replica waits for before it answers; `None` for an unknown system or invalid options.
     pub(crate) fn awaited_peers(&self, name: &str, options: &Options, replicas: usize) -> Option<usize> {
-        (self.hooks(name)?.awaited_peers)(options, replicas).ok()
+        (self.entry(name)?.awaited_peers)(options, replicas).ok()
     }
 
     /// `None` for an unknown system or invalid options.
     pub(crate) fn value_bytes_max(&self, name: &str, options: &Options, replicas: usize) -> Option<usize> {
-        (self.hooks(name)?.value_bytes_max)(options, replicas).ok()
+        (self.entry(name)?.value_bytes_max)(options, replicas).ok()
     }
 
     /// `None` for an unknown system or options that cannot be read.
     pub(crate) fn variant(&self, name: &str, options: &Options) -> Option<Variant> {
-        (self.hooks(name)?.variant)(options).ok()
-    }
-
-    fn hooks(&self, name: &str) -> Option<Hooks> {
-        self.systems.iter().find(|(entry, _)| entry.about.name == name).map(|(_, hooks)| *hooks)
+        (self.entry(name)?.variant)(options).ok()
     }
 }
 

@@ -31,6 +31,12 @@ pub struct Entry {
     pub check_types: fn(&Options) -> Result<(), OptionsError>,
     /// Checks its options for this many replicas.
     pub configure: fn(&Options, usize) -> Result<Configured, OptionsError>,
+    /// [`System::awaited_peers`] with these options, for this many replicas.
+    pub awaited_peers: fn(&Options, usize) -> Result<usize, OptionsError>,
+    /// The same for [`System::value_bytes_max`].
+    pub value_bytes_max: fn(&Options, usize) -> Result<usize, OptionsError>,
+    /// The variant that these options choose.
+    pub variant: fn(&Options) -> Result<Variant, OptionsError>,
     /// Options that suit places with this longest round-trip time.
     pub options_for_distance: fn(Duration) -> Options,
     /// Runs a replica until it is ordered to stop or its standard input closes.
@@ -54,6 +60,17 @@ pub struct Configured {
     pub behaviours: Vec<Behaviour>,
 }
 
+/// The variant of a protocol that its options choose.
+#[derive(Clone, Copy, Debug)]
+pub struct Variant {
+    /// [`System::formulas`].
+    pub formulas: Formulas,
+    /// [`System::OPTIONS_IN_FORMULAS`].
+    pub options_in_formulas: &'static [&'static str],
+    /// [`System::rotates_leader`].
+    pub rotates_leader: bool,
+}
+
 impl Entry {
     /// The entry of a system.
     #[must_use]
@@ -66,6 +83,20 @@ impl Entry {
             counters: S::COUNTERS,
             check_types: |options| options::read::<S>(options).map(drop),
             configure: configure::<S>,
+            awaited_peers: |options, replicas| {
+                Ok(S::awaited_peers(&options::configure::<S>(options, replicas)?, replicas))
+            },
+            value_bytes_max: |options, replicas| {
+                Ok(S::value_bytes_max(&options::configure::<S>(options, replicas)?, replicas))
+            },
+            variant: |options| {
+                let config = options::read::<S>(options)?;
+                Ok(Variant {
+                    formulas: S::formulas(&config),
+                    options_in_formulas: S::OPTIONS_IN_FORMULAS,
+                    rotates_leader: S::rotates_leader(&config),
+                })
+            },
             options_for_distance: S::options_for_distance,
             serve: process::serve::<S>,
             serve_byzantine: process::serve_byzantine::<S>,

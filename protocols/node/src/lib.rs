@@ -13,8 +13,6 @@
 
 pub mod byzantine;
 pub mod entry;
-#[doc(hidden)]
-pub mod internal;
 pub mod keys;
 mod options;
 mod process;
