@@ -3,7 +3,6 @@
 use std::sync::OnceLock;
 
 use qlab_engine::Subject;
-use qlab_engine::subject::contradiction;
 use qlab_node::entry::{self, Entry, Variant};
 use qlab_system::{About, Counter, Options, OptionsError, System};
 
@@ -30,23 +29,25 @@ impl Registry {
     /// Adds a protocol.
     ///
     /// # Panics
-    /// If its name is taken, or its description contradicts itself: see the message.
+    /// If its name is taken, or a name is not valid: see the message.
     #[must_use]
     pub fn with<S: System + Subject>(mut self) -> Self {
-        if let Some(reason) = self.obstacle(&S::ABOUT, S::COUNTERS).or_else(contradiction::<S>) {
+        if let Some(reason) = self.obstacle(S::NAME, &S::ABOUT, S::COUNTERS) {
             panic!("cannot add the system {:?}: {reason}", S::ABOUT.name);
         }
         self.systems.push(Entry::of::<S>());
         self
     }
 
-    fn obstacle(&self, about: &About, counters: &[Counter]) -> Option<&'static str> {
+    fn obstacle(&self, protocol: &str, about: &About, counters: &[Counter]) -> Option<&'static str> {
         let is_plain = |name: &str, joint: char| {
             !name.is_empty()
                 && name.chars().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || it == joint)
         };
         if qlab_products::find(about.name).is_some() || self.entry(about.name).is_some() {
             Some("another system has this name; choose a new one")
+        } else if about.name != protocol {
+            Some("ABOUT.name must be NAME")
         } else if !is_plain(about.name, '-') {
             Some("its name must consist of lower-case letters, digits and dashes")
         } else if !counters.iter().all(|counter| is_plain(counter.name, '_')) {
@@ -97,6 +98,7 @@ impl Registry {
 
 #[cfg(test)]
 mod tests {
+    use qlab_kernel::Protocol;
     use qlab_node::systems::{NAMES, Raft};
     use qlab_node::with_system;
 
@@ -106,7 +108,7 @@ mod tests {
     fn a_system_and_its_counters_need_new_and_plain_names() {
         let obstacle = |name, counter| {
             let counters = [Counter { name: counter, meaning: "" }];
-            builtin().obstacle(&About { name, ..Raft::ABOUT }, &counters).unwrap_or_default()
+            builtin().obstacle(name, &About { name, ..Raft::ABOUT }, &counters).unwrap_or_default()
         };
         assert_eq!(obstacle("raft-2", "sent_again"), "");
         assert!(["raft", "etcd"].iter().all(|name| obstacle(name, "x").starts_with("another system")));
@@ -127,8 +129,7 @@ mod tests {
     fn every_built_in_system_could_be_added_from_outside() {
         let empty = Registry { systems: Vec::new() };
         for name in NAMES {
-            let added =
-                with_system!(*name, S => empty.obstacle(&S::ABOUT, S::COUNTERS).or_else(contradiction::<S>));
+            let added = with_system!(*name, S => empty.obstacle(S::NAME, &S::ABOUT, S::COUNTERS));
             assert_eq!(added, Some(None), "{name}");
         }
     }

@@ -1,45 +1,54 @@
 //! The facts that measurements and simulations share.
 
+use std::marker::PhantomData;
+
 use qlab_checker::Model;
-use qlab_kernel::Protocol;
-use qlab_system::{ClientRules, Keys, System};
+use qlab_system::{Keys, System};
+use rand::SeedableRng;
+use rand_pcg::Pcg32;
 
-type RulesOf<P> = fn(&<P as Protocol>::Config, usize) -> Option<ClientRules>;
+use crate::subject::Subject;
 
-/// What a protocol states as a [`System`], for the simulator, which also runs protocols that are no system.
+/// What the simulator concludes from a protocol's implementation of [`System`]. It holds no data of its own, so a
+/// protocol is simulated under the assumptions under which it is measured.
 #[derive(Debug)]
-pub struct Description<P: Protocol> {
-    keys: Keys,
-    pub(crate) replicas: usize,
-    pub(crate) swaps: bool,
-    pub(crate) tolerates_byzantine: bool,
-    pub(crate) client_rules: Option<RulesOf<P>>,
-}
+pub struct Description<S>(PhantomData<S>);
 
-impl<P: System> Description<P> {
-    /// The facts of the protocol's implementation of [`System`].
-    pub const OF_SYSTEM: Self = Self {
-        keys: P::ABOUT.keys,
-        replicas: P::ABOUT.replicas as usize,
-        swaps: P::SWAPS,
-        tolerates_byzantine: P::ABOUT.tolerates_byzantine,
-        client_rules: Some(P::client_rules),
-    };
-}
+impl<S: System> Description<S> {
+    /// The only value.
+    pub const OF_SYSTEM: Self = Self(PhantomData);
 
-impl<P: Protocol> Description<P> {
-    pub(crate) const STORE: Self =
-        Self { keys: Keys::Store, replicas: 3, swaps: true, tolerates_byzantine: false, client_rules: None };
-
-    pub(crate) const fn model(&self) -> Model {
-        if matches!(self.keys, Keys::WriteOnce) { Model::WriteOnce } else { Model::Kv }
+    /// The kind of object behind each key.
+    #[must_use]
+    pub const fn model(&self) -> Model {
+        if matches!(S::ABOUT.keys, Keys::WriteOnce) { Model::WriteOnce } else { Model::Kv }
     }
 
-    pub(crate) const fn has_contexts(&self) -> bool {
-        matches!(self.keys, Keys::Siblings)
+    /// Whether each write carries the context of the client's last read, as in [`qlab_causality::context`].
+    #[must_use]
+    pub const fn has_contexts(&self) -> bool {
+        matches!(S::ABOUT.keys, Keys::Siblings)
     }
 
-    pub(crate) const fn is_linearizable(&self) -> bool {
-        !matches!(self.keys, Keys::Siblings | Keys::LastWriterWins)
+    /// Whether the clients' history is linearizable. If not, the protocol's own laws define what holds instead.
+    #[must_use]
+    pub const fn is_linearizable(&self) -> bool {
+        !matches!(S::ABOUT.keys, Keys::Siblings | Keys::LastWriterWins)
+    }
+
+    /// Whether clients ask all replicas to answer reads without ordering them.
+    #[must_use]
+    pub fn unordered_reads(&self, config: &S::Config) -> bool {
+        S::client_rules(config, S::ABOUT.replicas as usize).is_some_and(|rules| rules.unordered_reads)
+    }
+}
+
+impl<S: Subject> Description<S> {
+    /// How many of this many replicas must give the same answer before a client accepts it. The configuration must not
+    /// change that.
+    #[must_use]
+    pub fn matching(&self, nodes: usize) -> usize {
+        let any_config = S::config(&mut Pcg32::seed_from_u64(0), nodes);
+        S::client_rules(&any_config, nodes).map_or(1, |rules| rules.matching)
     }
 }

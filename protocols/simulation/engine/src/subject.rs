@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use qlab_checker::Model;
 use qlab_kernel::{NodeId, Protocol, Request, Term, Time};
 use qlab_machines::MachineKind;
 use qlab_system::{Byzantine, System};
-use rand::{RngExt, SeedableRng};
+use rand::RngExt;
 use rand_pcg::Pcg32;
 
 use crate::connectivity::Connectivity;
@@ -25,34 +24,21 @@ use crate::setup::Setup;
 pub const TRUE_TIME_STARTS: Time = Time(1 << 40);
 
 /// A protocol that can be simulated.
-pub trait Subject: Protocol + 'static {
+pub trait Subject: System + 'static {
     /// Its own laws, in addition to those of every system.
     type Laws: Laws<Self>;
 
-    /// What it states as a [`System`]: `Description::OF_SYSTEM`. The defaults of the members that would repeat those facts follow from
-    /// it. The default describes a linearizable store that tolerates crashes.
-    const DESCRIPTION: Description<Self> = Description::STORE;
+    /// What it states as a [`System`]. The simulator takes its assumptions from there.
+    const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
 
     /// Whether it tolerates Byzantine replicas. If so, worlds have some.
-    const TOLERATES_BYZANTINE_REPLICAS: bool = Self::DESCRIPTION.tolerates_byzantine;
+    const TOLERATES_BYZANTINE_REPLICAS: bool = Self::ABOUT.tolerates_byzantine;
 
     /// Probability that a Byzantine replica is a pair of twins, in percent.
     const TWINS_PERCENT: u32 = 0;
 
-    /// The kind of object behind each key.
-    const MODEL: Model = Self::DESCRIPTION.model();
-
-    /// Whether it supports compare-and-set.
-    const COMPARES: bool = Self::DESCRIPTION.swaps;
-
     /// Whether only the replica that opened a session knows it.
     const LOCAL_SESSIONS: bool = false;
-
-    /// Whether the clients' history is linearizable. If not, its own laws define what holds instead.
-    const LINEARIZABLE: bool = Self::DESCRIPTION.is_linearizable();
-
-    /// Whether each write carries the context of the client's last read, as in [`qlab_causality::context`].
-    const CONTEXTS: bool = Self::DESCRIPTION.has_contexts();
 
     /// Whether replicas act by themselves, with [`act`](Self::act), instead of for clients.
     const ACTS: bool = false;
@@ -157,9 +143,9 @@ pub trait Subject: Protocol + 'static {
     fn adapt(_schedule: &mut Schedule) {}
 
     /// How many of this many replicas may be lost for good, or be Byzantine if the system tolerates that. By default,
-    /// fewer than half, or fewer than the [matching](Self::matching) answers.
+    /// fewer than half, or fewer than the [matching](Description::matching) answers.
     fn faulty_max(nodes: usize, _config: &Self::Config) -> usize {
-        if Self::DESCRIPTION.tolerates_byzantine { Self::matching(nodes) - 1 } else { (nodes - 1) / 2 }
+        if Self::ABOUT.tolerates_byzantine { Self::DESCRIPTION.matching(nodes) - 1 } else { (nodes - 1) / 2 }
     }
 
     /// Whether the state may exceed its limit. Then replicas refuse writes. A world must converge all the same if the protocol
@@ -191,19 +177,6 @@ pub trait Subject: Protocol + 'static {
     /// Time within which another replica must lead after a planned handover without faults; `None` if the protocol has no handover.
     fn handover_max(_config: &Self::Config) -> Option<Duration> {
         None
-    }
-
-    /// How many of this many replicas must give the same answer before a client accepts it. The configuration must not change that.
-    fn matching(nodes: usize) -> usize {
-        Self::DESCRIPTION
-            .client_rules
-            .map_or(1, |rules| rules(&any_config::<Self>(nodes), nodes).map_or(1, |rules| rules.matching))
-    }
-
-    /// Whether clients ask all replicas to answer reads without ordering them.
-    fn unordered_reads(config: &Self::Config) -> bool {
-        let Description { client_rules, replicas, .. } = Self::DESCRIPTION;
-        client_rules.and_then(|rules| rules(config, replicas)).is_some_and(|rules| rules.unordered_reads)
     }
 
     /// Proves to replicas that the client with this number sent the request.
@@ -248,41 +221,4 @@ impl<S: Subject> Default for Setup<S> {
             records_trace: false,
         }
     }
-}
-
-fn any_config<S: Subject>(nodes: usize) -> S::Config {
-    S::config(&mut Pcg32::seed_from_u64(0), nodes)
-}
-
-/// Where a protocol is simulated under other assumptions than it is measured; `None` if they agree. They can differ if it does not set
-/// [`DESCRIPTION`](Subject::DESCRIPTION), or replaces a default that follows from it.
-#[must_use]
-pub fn contradiction<S: Subject + System>() -> Option<&'static str> {
-    let (about, stated) = (S::ABOUT, Description::<S>::OF_SYSTEM);
-    let nodes = S::nodes(stated.replicas);
-    let config = any_config::<S>(nodes);
-    let matching = S::client_rules(&config, nodes).map_or(1, |rules| rules.matching);
-    [
-        (about.name == S::NAME, "ABOUT.name must be NAME"),
-        (
-            (stated.model() == Model::WriteOnce) == (S::MODEL == Model::WriteOnce),
-            "MODEL must be WriteOnce exactly if ABOUT.keys is",
-        ),
-        (stated.has_contexts() == S::CONTEXTS, "CONTEXTS must be true exactly if ABOUT.keys is Siblings"),
-        (
-            stated.is_linearizable() == S::LINEARIZABLE,
-            "LINEARIZABLE must be false exactly if ABOUT.keys is Siblings or LastWriterWins",
-        ),
-        (
-            !about.tolerates_byzantine || S::TOLERATES_BYZANTINE_REPLICAS,
-            "TOLERATES_BYZANTINE_REPLICAS must be true if ABOUT.tolerates_byzantine is",
-        ),
-        (S::matching(nodes) == matching, "matching must give the number in client_rules"),
-        (
-            !about.tolerates_byzantine || S::faulty_max(nodes, &config) < matching,
-            "faulty_max must be below the number of matching answers",
-        ),
-    ]
-    .into_iter()
-    .find_map(|(holds, rule)| (!holds).then_some(rule))
 }

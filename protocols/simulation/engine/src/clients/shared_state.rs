@@ -61,10 +61,10 @@ pub(crate) struct Service {
 impl Service {
     pub(crate) const fn of<S: Subject>() -> Self {
         Self {
-            model: S::MODEL,
-            compares: S::COMPARES && !S::CONTEXTS,
+            model: S::DESCRIPTION.model(),
+            compares: S::SWAPS && !S::DESCRIPTION.has_contexts(),
             local_sessions: S::LOCAL_SESSIONS,
-            contexts: S::CONTEXTS,
+            contexts: S::DESCRIPTION.has_contexts(),
         }
     }
 }

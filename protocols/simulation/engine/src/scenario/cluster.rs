@@ -106,9 +106,9 @@ impl<S: ScenarioProtocol> Cluster<S> {
             config,
             replicas: (0..nodes).map(|_| replica()).collect(),
             in_flight: InFlight::default(),
-            clients: Clients::new(nodes, S::matching(nodes)),
+            clients: Clients::new(nodes, S::DESCRIPTION.matching(nodes)),
             answered: Answered::Not,
-            common: Common::new(S::MODEL == Model::Kv),
+            common: Common::new(S::DESCRIPTION.model() == Model::Kv),
             chance: Pcg32::seed_from_u64(1),
             printed: Vec::new(),
         };
@@ -266,7 +266,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
         }
         if !output.answers.is_empty() {
             self.answered = self.clients.last();
-            g1_linearizability::judge(&self.clients.history(), S::MODEL)?;
+            g1_linearizability::judge(&self.clients.history(), S::DESCRIPTION.model())?;
         }
         Ok(())
     }

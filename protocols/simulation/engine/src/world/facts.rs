@@ -50,9 +50,9 @@ impl Facts {
         Self {
             tolerates_byzantine_replicas: S::TOLERATES_BYZANTINE_REPLICAS,
             twins_percent: S::TWINS_PERCENT,
-            model: S::MODEL,
+            model: S::DESCRIPTION.model(),
             local_sessions: S::LOCAL_SESSIONS,
-            linearizable: S::LINEARIZABLE,
+            linearizable: S::DESCRIPTION.is_linearizable(),
             acts: S::ACTS,
             adapt_request: S::adapt_request,
             steady_clocks: S::STEADY_CLOCKS,
@@ -62,11 +62,11 @@ impl Facts {
             has_long_records: S::has_long_records(config),
             may_fill: S::may_fill(config),
             handover_max: S::handover_max(config),
-            unordered_reads: S::unordered_reads(config),
+            unordered_reads: S::DESCRIPTION.unordered_reads(config),
             progress: S::progress(nodes, config),
             leader_timeout: S::leader_timeout(nodes, config),
             faulty_max: S::faulty_max(nodes, config),
-            matching: S::matching(nodes),
+            matching: S::DESCRIPTION.matching(nodes),
             service: Service::of::<S>(),
             with_true_time: NodeSet::first(nodes)
                 .iter()
