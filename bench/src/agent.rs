@@ -28,7 +28,6 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use qlab_host::config::Config;
 use qlab_host::control;
-use qlab_host::internal::Sizing;
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::internal::Taken;
 use qlab_loadgen::run::{Moment, Outcome};
@@ -242,8 +241,6 @@ pub struct Start {
     pub incarnation: u32,
     /// Whether it can be made Byzantine.
     pub is_byzantine: bool,
-    /// Its sessions, datagrams and memory.
-    pub sizing: Sizing,
 }
 
 /// A signal to a process.

@@ -6,7 +6,6 @@ use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use qlab_host::internal::Sizing;
 use qlab_os::model::{self, Launch, Process, census};
 
 use super::processes::write_files;
@@ -67,7 +66,6 @@ impl Modelled {
         let (said, ended) = (self.reports.clone(), self.reports.clone());
         let launch = Launch {
             seat: seat_of(process.node, process.group, start.config.replicas.len()),
-            variables: [(Sizing::VARIABLE.to_owned(), serde_json::to_string(&start.sizing)?)].into(),
             // The replica reports its error itself.
             main: Box::new(move || {
                 let _ = qlab_host::process::run(&path, |config| serve(config).inspect_err(count_file_error));
@@ -101,11 +99,5 @@ fn spin(seat: usize) -> Process {
             model::compute(Duration::from_secs(1));
         }
     });
-    Process::start(Launch {
-        seat,
-        variables: BTreeMap::new(),
-        main,
-        on_line: Box::new(drop),
-        on_end: Box::new(drop),
-    })
+    Process::start(Launch { seat, main, on_line: Box::new(drop), on_end: Box::new(drop) })
 }

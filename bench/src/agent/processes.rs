@@ -21,7 +21,6 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use qlab_host::control;
-use qlab_host::internal::Sizing;
 use qlab_products::internal::Care;
 use qlab_products::product::{Member, Site};
 use qlab_timed::effort::{Effort, EffortMeter};
@@ -200,9 +199,10 @@ impl Processes {
             listen.set_port(self.ports.push_mut(lease).port());
         }
         if let Some(groups) = start.cores_among {
-            start.sizing.cores = cores_of(start.process.group.into(), groups.into(), &Cores::allowed());
+            start.config.sizing.cores =
+                cores_of(start.process.group.into(), groups.into(), &Cores::allowed());
         }
-        let (Start { process, incarnation, is_byzantine, sizing, .. }, dir) = (&start, &self.dir);
+        let (Start { process, incarnation, is_byzantine, .. }, dir) = (&start, &self.dir);
         let path = write_files(dir, &start)?;
         let mut command = child::command(&self.program);
         command
@@ -215,7 +215,6 @@ impl Processes {
                     .filter(|set| *set != *allocator_settings(ALL_BYTES))
                     .unwrap_or_else(|| allocator_settings(KEPT_BYTES).into()),
             )
-            .env(Sizing::VARIABLE, serde_json::to_string(sizing)?)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped());
         self.spawn(command, *process, *incarnation)

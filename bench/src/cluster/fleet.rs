@@ -15,9 +15,8 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use qlab_host::clock::Oscillator;
-use qlab_host::config::Config;
+use qlab_host::config::{Config, Sizing};
 use qlab_host::control::{Order, Report};
-use qlab_host::internal::Sizing;
 use qlab_machines::MachineKind;
 use qlab_node::byzantine;
 use qlab_node::keys::Credentials;
@@ -251,19 +250,21 @@ impl Fleet {
 
     /// Starts a process; the first time, with its secret key.
     fn spawn(&mut self, number: usize, key: Option<String>) -> anyhow::Result<()> {
-        let (spec, process, config) = (&self.spec, self.stations.name(number), self.configs[number].clone());
+        let (spec, process, mut config) =
+            (&self.spec, self.stations.name(number), self.configs[number].clone());
         let emulated = spec.emulated().into_iter().filter(|it| it.clients.len() > 1);
-        let client_delays = emulated
+        config.sizing.client_delays = emulated
             .flat_map(Placement::views)
             .map(|view| view.from_clients(process.node.into()) / 2)
             .collect();
-        let cores = if number == 0 { spec.sizing.cores.clone() } else { Vec::new() };
-        let sizing = Sizing { client_delays, cores, ..spec.sizing };
+        if number > 0 {
+            config.sizing.cores.clear();
+        }
         // On this host machine, the processors are shared with the other replicas and the load in any case.
         let cores_among = (spec.groups > 1 && !spec.hosts.is_empty()).then_some(spec.groups);
         let is_byzantine = spec.byzantine;
         self.stations.start(number, |incarnation| {
-            let start = Start { process, cores_among, config, key, incarnation, is_byzantine, sizing };
+            let start = Start { process, cores_among, config, key, incarnation, is_byzantine };
             agent::Order::Start(Box::new(start))
         })
     }

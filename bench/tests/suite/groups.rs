@@ -52,7 +52,7 @@ fn real_groups_survive_a_power_failure_only_if_they_sync() {
 fn verdict_after(between: impl FnOnce(&mut Fleet, &mut Contact, &Path, &Path)) -> Verdict {
     let dir = temp_dir();
     let spec = FleetSpec { groups: 4, durability: "fdatasync".into(), ..cluster("unreplicated", 1, &dir) };
-    let sizing = qlab_host::internal::Sizing { segment_bytes: 1 << 22, ..spec.sizing.clone() };
+    let sizing = qlab_host::config::Sizing { segment_bytes: 1 << 22, ..spec.sizing.clone() };
     let mut fleet = Fleet::start(FleetSpec { sizing, ..spec }, &Interrupt::default()).unwrap();
     let (folder, mut contact, runtime) = (dir.path().join("fleet"), fleet.contact(), runtime().unwrap());
     let _entered = runtime.enter();

@@ -95,7 +95,7 @@ fn cluster(system: &str, replicas: u16, dir: &TempDir) -> FleetSpec {
         placement: None,
         byzantine: false,
         spin_us: 0,
-        sizing: qlab_host::internal::Sizing::default(),
+        sizing: qlab_host::config::Sizing::default(),
         oscillators: Vec::new(),
     }
 }

@@ -122,6 +122,7 @@ mod tests {
             round_trip_us: 0,
             spin_us: 0,
             oscillator: qlab_host::clock::Oscillator::default(),
+            sizing: qlab_host::config::Sizing::default(),
         }
     }
 

@@ -71,6 +71,7 @@ pub(super) fn configurations(
         round_trip_us: round_trip.as_micros() as u64,
         spin_us: spec.spin_us,
         oscillator: spec.oscillators.get(usize::from(node)).copied().unwrap_or_default(),
+        sizing: spec.sizing.clone(),
     });
     let by_node = (0..spec.replicas).map(|node| identities[usize::from(seating.member(node))].clone());
     Ok((configs.collect(), by_node.collect(), credentials))

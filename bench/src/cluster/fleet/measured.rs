@@ -8,8 +8,9 @@
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
+use qlab_host::config::Sizing;
 use qlab_host::control::{Observation, Order, Report, Status};
-use qlab_host::internal::{ClockOrder, Sizing, touch_memory};
+use qlab_host::internal::{ClockOrder, touch_memory};
 use qlab_host::trace::Trace;
 use qlab_kernel::limits::{SESSIONS_CEILING, SESSIONS_MAX};
 use qlab_loadgen::arrivals::Load as Offered;

@@ -2,9 +2,13 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
+use qlab_journal::SEGMENT_BYTES_DEFAULT;
+use qlab_kernel::limits::SESSIONS_MAX;
 use qlab_kernel::{NodeId, NodeSet, Seat};
 use qlab_transport::Fingerprint;
+use qlab_transport::internal::Tuning;
 use serde::{Deserialize, Serialize};
 
 use crate::clock::Oscillator;
@@ -73,6 +77,9 @@ pub struct Config {
     /// The clock that the replica reads: by default the host's, without an error.
     #[serde(default)]
     pub oscillator: Oscillator,
+    /// Its sessions, connections, memory and processors.
+    #[serde(default)]
+    pub sizing: Sizing,
 }
 
 impl Config {
@@ -91,4 +98,46 @@ pub struct Distances {
     pub replicas_us: Vec<u64>,
     /// To clients: all other addresses.
     pub clients_us: u64,
+}
+
+/// How a replica is fitted to a measurement.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Sizing {
+    /// Sessions that the service remembers. The number must be equal on all replicas, and at each start.
+    pub sessions: usize,
+    /// The largest datagram that the replica takes; `None` for all that the path carries.
+    pub datagram_bytes: Option<u16>,
+    /// The congestion controller and the windows of its connections.
+    pub tuning: Tuning,
+    /// Memory that the replica takes from the kernel before its first start, so that the load causes no page faults.
+    pub warm_bytes: u64,
+    /// Whether it may be started again. If not, a modelled disk keeps no contents.
+    pub may_restart: bool,
+    /// The only processors that it uses; none for all.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cores: Vec<usize>,
+    /// What its journal reserves at a time.
+    pub segment_bytes: u64,
+    /// The bandwidth of its emulated link, for all that it sends.
+    pub link_bytes_per_s: Option<u64>,
+    /// The time that its datagrams take to each of n sites of clients. A client with the port p is at site p mod n.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub client_delays: Vec<Duration>,
+}
+
+impl Default for Sizing {
+    fn default() -> Self {
+        Self {
+            sessions: SESSIONS_MAX,
+            datagram_bytes: None,
+            tuning: Tuning::default(),
+            warm_bytes: 0,
+            may_restart: true,
+            cores: Vec::new(),
+            segment_bytes: SEGMENT_BYTES_DEFAULT,
+            link_bytes_per_s: None,
+            client_delays: Vec::new(),
+        }
+    }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use qlab_driver::Replica;
 use qlab_journal::{
@@ -29,7 +29,6 @@ use crate::core_clock::CoreClock;
 use crate::disk::AnyDisk;
 use crate::host::{self, Host, Line};
 use crate::hosted::{Hosted, Typed};
-use crate::internal::Sizing;
 use crate::observed::Observations;
 use crate::paths::Paths;
 use crate::records::decode;
@@ -54,7 +53,13 @@ pub fn run(config: &Path, serve: impl FnOnce(&Config) -> anyhow::Result<()>) -> 
 
 fn read(path: &Path) -> anyhow::Result<Config> {
     let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-    serde_json::from_str(&text).with_context(|| format!("in {}", path.display()))
+    let config: Config = serde_json::from_str(&text).with_context(|| format!("in {}", path.display()))?;
+    ensure!(
+        (1..=SESSIONS_CEILING).contains(&config.sizing.sessions),
+        "in {}: sizing.sessions must be 1 to {SESSIONS_CEILING}",
+        path.display()
+    );
+    Ok(config)
 }
 
 /// Runs a replica until it is ordered to stop or its standard input closes. Lines of standard input that `takes` accepts do not reach
@@ -91,11 +96,11 @@ fn serve_any(
     recover: Recover<'_>,
     takes: Box<dyn FnMut(&str) -> bool + Send>,
 ) -> anyhow::Result<()> {
-    let sizing = &Sizing::read()?;
+    let sizing = &config.sizing;
     pin(&sizing.cores)?;
     // After a crash, the time would count as that of the recovery.
     let memory = Memory::warm(if config.first_start { sizing.warm_bytes } else { 0 });
-    let Some(Connected { endpoint, link, orders, waker }) = connect(config, sizing, takes)? else {
+    let Some(Connected { endpoint, link, orders, waker }) = connect(config, takes)? else {
         return Ok(());
     };
     let machine: MachineKind = config.machine.parse()?;
@@ -103,7 +108,7 @@ fn serve_any(
     if !config.first_start && config.data.is_dir() {
         check_journal(application())?;
     }
-    let RecoveredJournal { records, last, thread, durability } = recover_journal(config, sizing, &waker)?;
+    let RecoveredJournal { records, last, thread, durability } = recover_journal(config, &waker)?;
     let replica = recover(application(), records, last)?;
     let clients = Clients::new(every_replica_answers);
     let journal_trace = JournalTrace::default();
@@ -167,7 +172,6 @@ struct Connected {
 /// Reports the replica's address, waits for the order to start, and connects to the other replicas. `None` if the orders end first.
 fn connect(
     config: &Config,
-    sizing: &Sizing,
     takes: impl FnMut(&str) -> bool + Send + 'static,
 ) -> anyhow::Result<Option<Connected>> {
     qlab_os::process::die_with_parent()
@@ -182,9 +186,11 @@ fn connect(
         Ok(other) => bail!("the first order must be start, not {other:?}"),
         Err(_) => return Ok(None),
     };
-    sizing.datagram_bytes.into_iter().for_each(|bytes| socket.limit_datagrams(bytes));
-    socket.tune(sizing.tuning);
-    let link = config.emulated_link.then(|| emulated_link(config, sizing, &addresses));
+    if let Some(bytes) = config.sizing.datagram_bytes {
+        socket.limit_datagrams(bytes);
+    }
+    socket.tune(config.sizing.tuning);
+    let link = config.emulated_link.then(|| emulated_link(config, &addresses));
     let options = Options {
         client_queue_bytes_max: CLIENT_QUEUE_BYTES,
         clients_max: CLIENTS_MAX,
@@ -215,7 +221,7 @@ struct RecoveredJournal {
     durability: Arc<host::Durability>,
 }
 
-fn open_disk(config: &Config, sizing: &Sizing) -> anyhow::Result<Box<dyn Disk + Send>> {
+fn open_disk(config: &Config) -> anyhow::Result<Box<dyn Disk + Send>> {
     let durability: Durability = config.durability.parse()?;
     if durability == Durability::Memory {
         if !config.first_start {
@@ -230,7 +236,7 @@ fn open_disk(config: &Config, sizing: &Sizing) -> anyhow::Result<Box<dyn Disk + 
         .with_context(|| format!("cannot open the journal in {}", config.data.display()))?;
     let disk: Box<dyn Disk + Send> = match durability {
         _ if model::is_active() => {
-            Box::new(ModelledDisk::new(sizing.may_restart.then_some(files), durability))
+            Box::new(ModelledDisk::new(config.sizing.may_restart.then_some(files), durability))
         }
         Durability::Fdatasync => Box::new(files.bypassing_cache()),
         _ => Box::new(files),
@@ -239,13 +245,13 @@ fn open_disk(config: &Config, sizing: &Sizing) -> anyhow::Result<Box<dyn Disk + 
 }
 
 /// Opens the journal of this replica, on disk or in memory.
-fn recover_journal(config: &Config, sizing: &Sizing, waker: &Arc<Waker>) -> anyhow::Result<RecoveredJournal> {
-    let disk = AnyDisk(open_disk(config, sizing)?);
+fn recover_journal(config: &Config, waker: &Arc<Waker>) -> anyhow::Result<RecoveredJournal> {
+    let disk = AnyDisk(open_disk(config)?);
     let identity =
         qlab_journal::Identity { cluster: cluster_number(&config.cluster), node: NodeId(config.node) };
     let options = JournalOptions {
         identity,
-        segment_bytes: sizing.segment_bytes,
+        segment_bytes: config.sizing.segment_bytes,
         durability: config.durability.parse()?,
     };
     let (journal, records) = Journal::open(disk, options).context("cannot recover the journal")?;
@@ -286,13 +292,15 @@ fn check_start(config: &Config) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn emulated_link(config: &Config, sizing: &Sizing, addresses: &[SocketAddr]) -> LinkControl {
+fn emulated_link(config: &Config, addresses: &[SocketAddr]) -> LinkControl {
     let Distances { replicas_us, clients_us } = &config.distances;
     let link = LinkControl::new(config.seed);
     let distances = addresses.iter().copied().zip(replicas_us.iter().copied().map(Duration::from_micros));
     link.set_distances(distances.collect(), Duration::from_micros(*clients_us));
-    link.set_distances_by_port(sizing.client_delays.clone());
-    sizing.link_bytes_per_s.into_iter().for_each(|per_s| link.share_bandwidth(per_s));
+    link.set_distances_by_port(config.sizing.client_delays.clone());
+    if let Some(per_s) = config.sizing.link_bytes_per_s {
+        link.share_bandwidth(per_s);
+    }
     link
 }
 

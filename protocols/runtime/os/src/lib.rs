@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `clock` | monotonic, wall and processor time |
 //! | `thread`, `sync` | threads, and how they wait for each other |
-//! | `process` | standard input and output, and variables |
+//! | `process` | standard input and output |
 //! | `model` | cores, links and disks in virtual time, with their sockets and processes |
 
 #![forbid(unsafe_code)]

@@ -23,11 +23,6 @@ pub fn write_line(line: String) -> io::Result<()> {
     writeln!(output, "{line}").and_then(|()| output.flush())
 }
 
-/// The value of an environment variable.
-pub fn variable(name: &str) -> Option<String> {
-    if model::is_active() { model::process::variable(name) } else { std::env::var(name).ok() }
-}
-
 /// Has the kernel kill this process when its parent ends, however that ends. A model kills all its processes when it ends.
 pub fn die_with_parent() -> io::Result<()> {
     if !model::is_active() {

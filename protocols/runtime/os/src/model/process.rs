@@ -1,6 +1,6 @@
 //! Processes: their start, pause and end, and what they have from their parent.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::scheduler::{State, Wait};
@@ -10,7 +10,6 @@ use super::{Model, Thread, with};
 /// A process to start.
 pub struct Launch {
     pub seat: usize,
-    pub variables: BTreeMap<String, String>,
     /// Its main thread.
     pub main: Box<dyn FnOnce() + Send>,
     /// Takes each line of its standard output. It must not call the model.
@@ -29,7 +28,6 @@ pub(super) struct ProcessState {
     /// The main thread is the first.
     pub(super) threads: Vec<Thread>,
     pub(super) is_paused: bool,
-    variables: BTreeMap<String, String>,
     input: VecDeque<String>,
     reader: Option<Thread>,
     on_line: Option<Box<dyn FnMut(String)>>,
@@ -42,18 +40,14 @@ impl ProcessState {
 }
 
 impl Process {
-    pub fn start(Launch { seat, variables, main, on_line, on_end }: Launch) -> Self {
+    pub fn start(Launch { seat, main, on_line, on_end }: Launch) -> Self {
         let main = move || match catch_unwind(AssertUnwindSafe(main)) {
             Err(panic) if panic.is::<Killed>() => {}
             outcome => on_end(outcome.is_err()),
         };
         with(|model| {
             let process = model.processes.len();
-            model.processes.push(ProcessState {
-                variables,
-                on_line: Some(on_line),
-                ..ProcessState::at(seat)
-            });
+            model.processes.push(ProcessState { on_line: Some(on_line), ..ProcessState::at(seat) });
             let thread = model.spawn(process, Box::new(main));
             model.unpark(thread, None);
             Self(process)
@@ -128,8 +122,4 @@ pub(crate) fn write_line(line: String) {
             on_line(line);
         }
     });
-}
-
-pub(crate) fn variable(name: &str) -> Option<String> {
-    with(|model| model.own_process().variables.get(name).cloned())
 }

@@ -47,7 +47,7 @@ fn start(seat: usize, main: impl FnOnce() + Send + 'static) -> Timed {
         let _ = sender.send(if has_panicked { -1.0 } else { (monotonic_ns() - began_ns) as f64 / 1e9 });
     });
     let (main, on_line) = (Box::new(main), Box::new(drop));
-    Timed(Process::start(Launch { seat, variables: BTreeMap::new(), main, on_line, on_end }), ended)
+    Timed(Process::start(Launch { seat, main, on_line, on_end }), ended)
 }
 
 impl Timed {
