@@ -161,7 +161,7 @@ impl Fleet {
     }
 
     /// Sends an order to every process that serves.
-    fn order_all(&mut self, order: &impl serde::Serialize) -> anyhow::Result<()> {
+    fn order_all(&mut self, order: &Order) -> anyhow::Result<()> {
         let line = serde_json::to_string(order).context("cannot encode an order")?;
         self.stations.serving().into_iter().try_for_each(|number| self.write(number, line.clone()))
     }

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use qlab_host::control::{Order, Status};
-use qlab_host::internal::ClockOrder;
 use qlab_timed::effort::Effort;
 use serde::{Deserialize, Serialize};
 
@@ -55,7 +54,7 @@ impl Processes {
 
 impl Attending<'_> {
     /// Gives an order to the laboratory's own replicas.
-    fn tell_all(&mut self, order: &impl Serialize) -> anyhow::Result<()> {
+    fn tell_all(&mut self, order: &Order) -> anyhow::Result<()> {
         let line = serde_json::to_string(order)?;
         for name in Vec::from_iter(self.processes.running.keys().copied()) {
             self.processes.tell(name, &line);
@@ -114,7 +113,7 @@ impl Attendee for Attending<'_> {
     }
 
     fn stand_still(&mut self, after: Passed) -> anyhow::Result<()> {
-        self.tell_all(&ClockOrder::Stop)?;
+        self.tell_all(&Order::StopClock)?;
         self.ask_all()?;
         self.processes.still_since = Some((after, Stopwatch::start()));
         Ok(())
@@ -124,7 +123,7 @@ impl Attendee for Attending<'_> {
     fn resume(&mut self, after: Passed) -> anyhow::Result<()> {
         let Some((stopped, confirmed)) = self.processes.still_since.take() else { return Ok(()) };
         let skip_ns = after.at_ns - stopped.at_ns;
-        self.tell_all(&ClockOrder::Resume { skip_ns })?;
+        self.tell_all(&Order::ResumeClock { skip_ns })?;
         self.ask_all()?;
         // The last replica to stop is the last to go on.
         wait(Duration::from_nanos(skip_ns).saturating_sub(confirmed.elapsed()));

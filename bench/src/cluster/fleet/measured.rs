@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use qlab_host::config::Sizing;
 use qlab_host::control::{Observation, Order, Report, Status};
-use qlab_host::internal::{ClockOrder, touch_memory};
+use qlab_host::internal::touch_memory;
 use qlab_host::trace::Trace;
 use qlab_kernel::limits::{SESSIONS_CEILING, SESSIONS_MAX};
 use qlab_loadgen::arrivals::Load as Offered;
@@ -162,7 +162,7 @@ impl Cluster for Fleet {
 
     fn stand_still(&mut self) -> anyhow::Result<()> {
         let since = Stopwatch::start();
-        self.order_all(&ClockOrder::Stop)?;
+        self.order_all(&Order::StopClock)?;
         // Replicas answer in order.
         self.statuses()?;
         self.still_since = Some((since, since.elapsed()));
@@ -172,7 +172,7 @@ impl Cluster for Fleet {
     fn resume(&mut self) -> anyhow::Result<()> {
         let Some((since, stopping)) = self.still_since.take() else { return Ok(()) };
         let skipped = since.elapsed();
-        self.order_all(&ClockOrder::Resume { skip_ns: nanoseconds(skipped) })?;
+        self.order_all(&Order::ResumeClock { skip_ns: nanoseconds(skipped) })?;
         self.statuses()?;
         // The last replica to stop is the last to go on.
         wait((skipped + stopping).saturating_sub(since.elapsed()));

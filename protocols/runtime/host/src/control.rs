@@ -53,12 +53,7 @@ pub enum Order {
         /// Probability that a datagram is lost, 0 to 1.
         loss: f64,
     },
-    /// Drop all datagrams to and from these addresses. Replaces the previous partition. Needs `emulated_link`.
-    Partition {
-        /// The addresses; none ends the partition.
-        from: Vec<SocketAddr>,
-    },
-    /// Like [`Order::Partition`], for each direction by itself.
+    /// Drop datagrams, for each direction by itself. Replaces the previous cut. Needs `emulated_link`.
     Cut {
         /// Datagrams to these addresses are dropped.
         to: Vec<SocketAddr>,
@@ -69,6 +64,13 @@ pub enum Order {
     ChangeMembers {
         /// Numbers of the replicas that are to vote.
         voters: Vec<u16>,
+    },
+    /// Stop the clock of the core, between the turns of its cluster.
+    StopClock,
+    /// Let that clock go on.
+    ResumeClock {
+        /// The time between the sending of the two orders.
+        skip_ns: u64,
     },
     /// Commit the journal and end. Requests without an answer get none; their clients retry at another replica.
     Stop,

@@ -8,22 +8,8 @@
 //! have resumed, and the laboratory has no request outstanding from before the first one stops until then.
 
 use qlab_kernel::Time;
-use serde::{Deserialize, Serialize};
 
 use crate::clock::Oscillator;
-
-/// An order on a replica's standard input, beside those of [`control`](crate::control).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "time", rename_all = "snake_case")]
-pub enum ClockOrder {
-    /// Stops the time of the core.
-    Stop,
-    /// Lets it go on.
-    Resume {
-        /// The time between the sending of the two orders.
-        skip_ns: u64,
-    },
-}
 
 /// An oscillator that follows the host's time without the pauses.
 #[derive(Debug)]
@@ -40,14 +26,17 @@ impl CoreClock {
         Self { oscillator, is_stopped: false, skipped_ns: 0, reached_ns: 0 }
     }
 
-    pub(crate) fn carry_out(&mut self, order: ClockOrder, host: Time) {
+    pub(crate) fn stop(&mut self, host: Time) {
         self.reached_ns = self.without_pauses_ns(host);
-        if let ClockOrder::Resume { skip_ns } = order
-            && self.is_stopped
-        {
+        self.is_stopped = true;
+    }
+
+    pub(crate) fn resume(&mut self, host: Time, skip_ns: u64) {
+        self.reached_ns = self.without_pauses_ns(host);
+        if self.is_stopped {
             self.skipped_ns += skip_ns;
         }
-        self.is_stopped = order == ClockOrder::Stop;
+        self.is_stopped = false;
     }
 
     pub(crate) const fn stands_still(&self) -> bool {
@@ -74,9 +63,9 @@ mod tests {
     /// The time that a clock shows when the host's shows 1000.
     fn after_pause(stop: u64, resume: u64, skip_ns: u64) -> u64 {
         let mut clock = CoreClock::new(Oscillator::default());
-        clock.carry_out(ClockOrder::Stop, Time(stop));
+        clock.stop(Time(stop));
         assert_eq!(clock.read(Time(resume)), Time(stop));
-        clock.carry_out(ClockOrder::Resume { skip_ns }, Time(resume));
+        clock.resume(Time(resume), skip_ns);
         clock.read(Time(1000)).0
     }
 

@@ -22,7 +22,7 @@ use rustc_hash::FxHashMap;
 use crate::back_pressure::BackPressure;
 use crate::clients::{CLIENT_QUEUE_BYTES, Clients};
 use crate::control::{JournalStatus, Order, Report, Status, report};
-use crate::core_clock::{ClockOrder, CoreClock};
+use crate::core_clock::CoreClock;
 use crate::hosted::Hosted;
 use crate::observed::Observations;
 use crate::paths::Paths;
@@ -61,19 +61,6 @@ impl Durability {
     }
 }
 
-/// A line of standard input.
-#[derive(Debug)]
-pub(crate) enum Line {
-    Order(Order),
-    Clock(ClockOrder),
-}
-
-impl Line {
-    pub(crate) fn parse(text: &str) -> serde_json::Result<Self> {
-        serde_json::from_str(text).map(Self::Clock).or_else(|_| serde_json::from_str(text).map(Self::Order))
-    }
-}
-
 // Withheld answers fit the part of a queue that `clients` leaves free.
 const _: () = assert!(KEPT_BYTES_MAX <= CLIENT_QUEUE_BYTES / 16);
 
@@ -95,7 +82,7 @@ pub(crate) struct Host<'a> {
     pub(crate) journal_counters: Arc<Counters>,
     pub(crate) durability: Arc<Durability>,
     pub(crate) link: Option<LinkControl>,
-    pub(crate) orders: Receiver<Line>,
+    pub(crate) orders: Receiver<Order>,
     pub(crate) waker: Arc<Waker>,
     pub(crate) pressure: Pressure,
     pub(crate) counts: Status,
@@ -116,9 +103,8 @@ impl Host<'_> {
         let mut host_now = clock::now();
         loop {
             match self.wait(host_now, &mut arrivals) {
-                Some(Line::Order(Order::Stop)) => return self.stop(),
-                Some(Line::Order(order)) => self.execute_order(order)?,
-                Some(Line::Clock(order)) => self.core_clock.carry_out(order, clock::now()),
+                Some(Order::Stop) => return self.stop(),
+                Some(order) => self.execute_order(order)?,
                 None => {}
             }
             // The clock is read after the burst has been received: a lease that holds now covers every read in it.
@@ -140,7 +126,7 @@ impl Host<'_> {
     }
 
     /// Sends what the last burst has queued, then waits for an input, a deadline or an order. Returns the order, if there is one.
-    fn wait(&mut self, burst_began: Time, arrivals: &mut Vec<Arrival>) -> Option<Line> {
+    fn wait(&mut self, burst_began: Time, arrivals: &mut Vec<Arrival>) -> Option<Order> {
         let (began, backlog) = (clock::now(), self.replica.backlog());
         self.back_pressure.end_burst(burst_began, began, backlog);
         let sync_ns = self.journal_counters.sync_ns.load(Ordering::Relaxed);
@@ -167,7 +153,7 @@ impl Host<'_> {
             match self.orders.try_recv() {
                 Ok(order) => return Some(order),
                 // Standard input is closed: no parent process is left to report to.
-                Err(TryRecvError::Disconnected) => return Some(Line::Order(Order::Stop)),
+                Err(TryRecvError::Disconnected) => return Some(Order::Stop),
                 Err(TryRecvError::Empty) => {}
             }
             let time_max = self.time_to_deadline();
@@ -340,7 +326,6 @@ impl Host<'_> {
                 self.link()?.set(LinkRule { delay, jitter, loss, ..LinkRule::default() });
                 self.waits.set_delay(delay + jitter);
             }
-            Order::Partition { from } => self.link()?.cut(&from, &from),
             Order::Cut { to, from } => self.link()?.cut(&to, &from),
             Order::ChangeMembers { voters } => {
                 ensure!(
@@ -349,6 +334,8 @@ impl Host<'_> {
                 );
                 self.replica.change_members(voters.into_iter().map(NodeId).collect());
             }
+            Order::StopClock => self.core_clock.stop(clock::now()),
+            Order::ResumeClock { skip_ns } => self.core_clock.resume(clock::now(), skip_ns),
             Order::Start { .. } | Order::Stop => {}
         }
         Ok(())

@@ -1,7 +1,6 @@
 //! What only the laboratory's own crates use. It is not promised.
 
 use crate::control::Status;
-pub use crate::core_clock::ClockOrder;
 pub use crate::usage::touch_memory;
 
 /// The key of [`congested_ns`] among the counters of a status. Programs build a [`Status`], so that struct

@@ -27,7 +27,7 @@ use crate::config::{Config, Distances};
 use crate::control::{Order, Report, Status, report};
 use crate::core_clock::CoreClock;
 use crate::disk::AnyDisk;
-use crate::host::{self, Host, Line};
+use crate::host::{self, Host};
 use crate::hosted::{Hosted, Typed};
 use crate::observed::Observations;
 use crate::paths::Paths;
@@ -165,7 +165,7 @@ fn pin(cores: &[usize]) -> anyhow::Result<()> {
 struct Connected {
     endpoint: Endpoint,
     link: Option<LinkControl>,
-    orders: Receiver<Line>,
+    orders: Receiver<Order>,
     waker: Arc<Waker>,
 }
 
@@ -182,7 +182,7 @@ fn connect(
     let waker = Arc::new(Waker::new().context("cannot create an event: too few file descriptors?")?);
     let orders = read_orders(takes, Arc::clone(&waker))?;
     let addresses = match qlab_os::sync::receive(&orders, Duration::MAX) {
-        Ok(Line::Order(Order::Start { addresses })) => addresses,
+        Ok(Order::Start { addresses }) => addresses,
         Ok(other) => bail!("the first order must be start, not {other:?}"),
         Err(_) => return Ok(None),
     };
@@ -308,14 +308,14 @@ fn emulated_link(config: &Config, addresses: &[SocketAddr]) -> LinkControl {
 fn read_orders(
     mut takes: impl FnMut(&str) -> bool + Send + 'static,
     waker: Arc<Waker>,
-) -> anyhow::Result<Receiver<Line>> {
+) -> anyhow::Result<Receiver<Order>> {
     let (sender, receiver) = channel();
     let read = move || {
         while let Some(line) = qlab_os::process::read_line() {
             if takes(&line) {
                 continue;
             }
-            match Line::parse(&line) {
+            match serde_json::from_str(&line) {
                 Ok(order) => {
                     if sender.send(order).is_err() {
                         return;
