@@ -242,7 +242,7 @@ fn run_scenario(path: &Path, args: &SimArgs) -> Result<Report, SimError> {
     let named = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
     let text = qlab_input::text::read(path).map_err(|error| SimError::Usage(named(&error)))?;
     let systems: Vec<_> = Registry::installed().entries().filter_map(|entry| entry.scenarios).collect();
-    let (result, steps) = scenario::run_traced(&systems, &text);
+    let (result, steps) = scenario::run(&systems, &text);
     let steps = if args.trace { steps } else { String::new() };
     let performance = match result {
         Ok(performance) => performance,

@@ -86,7 +86,7 @@ impl Client {
         let until = now() + ANSWER_TIMEOUT;
         match self.connection {
             Some(link) => self.endpoint.send(link, |sink| request.encode(sink)).ok()?,
-            None => self.connection = Some(self.endpoint.dial(NodeId(self.replica)).unwrap()),
+            None => self.connection = Some(self.endpoint.dial(0, NodeId(self.replica)).unwrap()),
         }
         let mut events = Vec::new();
         while now() < until {

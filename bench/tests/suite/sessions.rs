@@ -21,7 +21,7 @@ pub(crate) fn endpoint(fleet: &Fleet) -> ClientEndpoint {
 /// Opens a session on a new connection. Returns the answers, or why the connection ended.
 fn open(client: &mut ClientEndpoint, session: SessionId) -> Result<Bytes, String> {
     let request = Request::Write(Batch::of(session, Sequence::ZERO, &[]));
-    let link = client.dial(NodeId(0)).unwrap();
+    let link = client.dial(0, NodeId(0)).unwrap();
     let mut events = Vec::new();
     loop {
         client.flush();

@@ -93,7 +93,12 @@ impl<S: System> Cluster<S> {
                 (Seat { me, members, seed: me.0.into() }, Application::new(MachineKind::Kv, 1, ROOM));
             let mut replica = Replica::recover(seat, &config, store, now, records, journal.durable());
             replica
-                .serve(|| now, &mut client, |news, _| restored += usize::from(matches!(news, News::Restored)))
+                .serve(
+                    None,
+                    || now,
+                    &mut client,
+                    |news, _| restored += usize::from(matches!(news, News::Restored)),
+                )
                 .unwrap();
             (replica, journal)
         };
@@ -120,7 +125,7 @@ impl<S: System> Cluster<S> {
                     let input = Input::Message { from: NodeId(node as u16), message: sent.message };
                     self.inputs[usize::from(sent.to.0)].push(input);
                 }
-                replica.serve(|| self.now, &mut self.client, |_, _| {}).unwrap();
+                replica.serve(None, || self.now, &mut self.client, |_, _| {}).unwrap();
             }
         }
     }

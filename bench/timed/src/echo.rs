@@ -201,7 +201,7 @@ fn answer_frames(mut endpoint: Endpoint, stop: &AtomicBool) {
 
 /// Opens a connection to the replica.
 fn connect(client: &mut ClientEndpoint, watch: &Stopwatch) -> io::Result<LinkId> {
-    let link = client.dial(NodeId(0)).map_err(io::Error::other)?;
+    let link = client.dial(0, NodeId(0)).map_err(io::Error::other)?;
     await_event(client, watch, |event| matches!(event, ClientEvent::Up(_)))?;
     Ok(link)
 }

@@ -286,7 +286,7 @@ impl Connections for Wires {
 
     fn dial(&mut self, link: usize, place: usize) {
         let size = self.replicas[0].len();
-        match self.endpoint.dial_in(place / size, self.replicas[place / size][place % size]) {
+        match self.endpoint.dial(place / size, self.replicas[place / size][place % size]) {
             Ok(id) => {
                 (self.present[link], self.places[link]) = (Some(id), place);
                 self.links.insert(id, link);

@@ -146,7 +146,7 @@ impl<V: Stored> Journal<V> {
                 let next = registers.from(next);
                 let images = next.map(|(place, register)| (place, &register.key[..], register.image()));
                 let record = |images| Record::Images { images }.into();
-                self.rewriting.write_up_to(self.record_bytes, images, registers.len(), record, effects);
+                self.rewriting.write(self.record_bytes, images, registers.len(), record, effects);
             }
         }
         task == Some(Task::Begin)

@@ -4,8 +4,9 @@ use std::hint::black_box;
 
 use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
+use qlab_causality::HybridTime;
 use qlab_causality::context::put_update;
-use qlab_causality::{HybridTime, VectorClock};
+use qlab_causality::dotted::Context;
 use qlab_kernel::{NodeId, Wire};
 use qlab_quorum::dynamo::{Content, Digest, State};
 
@@ -21,7 +22,7 @@ fn siblings(count: u64) -> State {
             value: Some(Bytes::from(vec![7; VALUE_BYTES])),
         };
         let node = NodeId((number % u64::from(REPLICAS)) as u16);
-        state.write(node, &VectorClock::new(), content).expect("fewer siblings than the maximum");
+        state.write(node, &Context::default(), content).expect("fewer siblings than the maximum");
     }
     state
 }
@@ -35,7 +36,9 @@ fn states(criterion: &mut Criterion) {
             written_at: HybridTime { physical_ns: 99, counter: 0 },
             value: Some(Bytes::from(vec![8; VALUE_BYTES])),
         };
-        further.write(NodeId(0), state.context(), content).expect("fewer siblings than the maximum");
+        further
+            .write(NodeId(0), &state.context().clone().into(), content)
+            .expect("fewer siblings than the maximum");
         group.bench_function(BenchmarkId::new("join", count), |bencher| {
             bencher.iter(|| {
                 let mut joined = state.clone();

@@ -109,7 +109,7 @@ impl Peer {
     }
 
     pub(crate) fn progress(&self) -> Follower {
-        Follower { node: self.node, acknowledged: self.matched, last_message_at: self.last_message_at }
+        Follower { node: self.node, acknowledged: self.matched }
     }
 
     /// Whether the follower has acknowledged entries to this leader, and has answered within `timeout`.

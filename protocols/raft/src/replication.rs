@@ -259,8 +259,7 @@ impl Raft {
         if let Role::Leader(leader) = &mut self.role {
             let deadline = now + self.config.election_timeout_min;
             let (round, voters) = (leader.requests.reads.round(), self.memberships.latest().voters);
-            leader.heartbeat_due |=
-                leader.handover.begin_after(round, to, voters.without(self.seat.me), deadline);
+            leader.heartbeat_due |= leader.handover.begin(round, to, voters.without(self.seat.me), deadline);
         }
     }
 

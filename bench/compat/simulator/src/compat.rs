@@ -37,7 +37,7 @@ pub mod scenario {
     pub fn run(text: &str) -> Result<ScenarioOutput, ScenarioError> {
         let systems: Vec<_> =
             qlab_node::entry::builtin().iter().filter_map(|entry| entry.scenarios).collect();
-        qlab_engine::scenario::run(&systems, text)
+        qlab_engine::scenario::run(&systems, text).0
     }
 }
 

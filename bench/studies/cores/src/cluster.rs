@@ -207,7 +207,7 @@ impl<S: System> Node<S> {
     }
 
     fn serve(&mut self, now: Time) {
-        self.replica.serve(|| now, &mut self.links, |_, _| {}).expect("no snapshot is damaged");
+        self.replica.serve(None, || now, &mut self.links, |_, _| {}).expect("no snapshot is damaged");
     }
 }
 

@@ -67,6 +67,12 @@ impl Context {
     }
 }
 
+impl From<VectorClock> for Context {
+    fn from(vector: VectorClock) -> Self {
+        Self { vector, dots: Vec::new() }
+    }
+}
+
 /// The write was refused: read the key, and write with the context that was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -137,14 +143,9 @@ impl<V> Siblings<V> {
         self.values.retain(|(held, _)| *held == dot);
     }
 
-    /// A write at `node` by a client that has read the context `read`. It replaces the values that `read` covers, and no others.
-    pub fn write(&mut self, node: NodeId, read: &VectorClock, value: V) -> Result<Dot, TooManySiblings> {
-        self.replace(node, &Context { vector: read.clone(), dots: Vec::new() }, value)
-    }
-
-    /// The same for a context with single dots. Of the writes that have not arrived, a state remembers at
-    /// most [`SIBLINGS_MAX`]; further ones become siblings.
-    pub fn replace(&mut self, node: NodeId, seen: &Context, value: V) -> Result<Dot, TooManySiblings> {
+    /// A write at `node` by a client that has `seen` a context. It replaces the values that `seen` covers, and no others. Of the
+    /// writes that have not arrived, a state remembers at most [`SIBLINGS_MAX`]; further ones become siblings.
+    pub fn write(&mut self, node: NodeId, seen: &Context, value: V) -> Result<Dot, TooManySiblings> {
         let unread = self.values.iter().filter(|(dot, _)| !seen.covers(*dot)).count();
         if unread >= SIBLINGS_MAX {
             return Err(TooManySiblings);
@@ -347,10 +348,10 @@ mod tests {
     #[test]
     fn concurrent_writes_through_one_replica_create_siblings() {
         let mut at_a = Siblings::default();
-        at_a.write(A, &VectorClock::new(), 1).unwrap();
+        at_a.write(A, &Context::default(), 1).unwrap();
         let read = at_a.context().clone();
-        at_a.write(A, &read, 2).unwrap();
-        at_a.write(A, &read, 3).unwrap();
+        at_a.write(A, &read.clone().into(), 2).unwrap();
+        at_a.write(A, &read.clone().into(), 3).unwrap();
         assert_eq!(
             values(&at_a),
             [2, 3],
@@ -361,8 +362,8 @@ mod tests {
     #[test]
     fn a_write_replaces_the_values_that_its_client_read_at_another_replica() {
         let (mut at_a, mut at_b) = (Siblings::default(), Siblings::default());
-        at_a.write(A, &VectorClock::new(), 1).unwrap();
-        at_b.write(B, at_a.context(), 2).unwrap();
+        at_a.write(A, &Context::default(), 1).unwrap();
+        at_b.write(B, &at_a.context().clone().into(), 2).unwrap();
         at_b.join(&at_a);
         assert_eq!(values(&at_b), [2]);
         at_a.join(&at_b);
@@ -374,19 +375,19 @@ mod tests {
         let mut at_a = Siblings::default();
         let blind = VectorClock::new();
         for value in 0..SIBLINGS_MAX as u64 {
-            at_a.write(A, &blind, value).unwrap();
+            at_a.write(A, &blind.clone().into(), value).unwrap();
         }
-        assert_eq!(at_a.write(A, &blind, 0), Err(TooManySiblings));
+        assert_eq!(at_a.write(A, &blind.clone().into(), 0), Err(TooManySiblings));
         let read = at_a.context().clone();
-        at_a.write(A, &read, 7).unwrap();
+        at_a.write(A, &read.clone().into(), 7).unwrap();
         assert_eq!(values(&at_a), [7]);
     }
 
     #[test]
     fn encoded_siblings_are_decoded_unchanged_and_invalid_dots_are_refused() {
         let mut at_a = Siblings::default();
-        at_a.write(A, &VectorClock::new(), 1_u64).unwrap();
-        at_a.write(B, &VectorClock::new(), 2).unwrap();
+        at_a.write(A, &Context::default(), 1_u64).unwrap();
+        at_a.write(B, &Context::default(), 2).unwrap();
         assert_eq!(Siblings::decode_all(at_a.to_bytes().into()), Ok(at_a.clone()));
         let mut disordered = at_a.clone();
         disordered.values.swap(0, 1);
@@ -400,9 +401,9 @@ mod tests {
     #[test]
     fn a_single_write_is_replaced_without_the_earlier_ones_even_before_it_arrives() {
         let (mut at_a, mut at_b) = (Siblings::default(), Siblings::default());
-        at_a.write(A, &VectorClock::new(), 1).unwrap();
-        let second = at_a.write(A, &VectorClock::new(), 2).unwrap();
-        at_b.replace(B, &Context::new(VectorClock::new(), [second]), 3).unwrap();
+        at_a.write(A, &Context::default(), 1).unwrap();
+        let second = at_a.write(A, &Context::default(), 2).unwrap();
+        at_b.write(B, &Context::new(VectorClock::new(), [second]), 3).unwrap();
         assert_eq!(at_b.ahead(), [second]);
         let early = at_b.clone();
         at_b.join(&at_a);
@@ -416,11 +417,11 @@ mod tests {
         let mut state = Siblings::default();
         for first in [1, 1001] {
             let forged = (first..first + 1000).map(|count| Dot { node: B, count });
-            state.replace(A, &Context::new(VectorClock::new(), forged), first).unwrap();
+            state.write(A, &Context::new(VectorClock::new(), forged), first).unwrap();
         }
         assert_eq!(state.ahead().len(), SIBLINGS_MAX);
         let mut at_b = state.clone();
-        at_b.write(B, state.context(), 7).unwrap();
+        at_b.write(B, &state.context().clone().into(), 7).unwrap();
         state.join(&at_b);
         assert_eq!((values(&state), state.ahead()), (vec![7], &[][..]));
     }
@@ -429,21 +430,21 @@ mod tests {
     fn a_write_has_room_for_its_single_dots_if_its_vector_covers_the_remembered_ones() {
         let (mut state, mut vector) = (Siblings::default(), VectorClock::new());
         let dots = (2..).take(SIBLINGS_MAX).map(|count| Dot { node: B, count });
-        state.replace(A, &Context::new(vector.clone(), dots), 1).unwrap();
+        state.write(A, &Context::new(vector.clone(), dots), 1).unwrap();
         vector.raise(B, 1000);
         let single = Dot { node: B, count: 1002 };
-        state.replace(A, &Context::new(vector, [single]), 2).unwrap();
+        state.write(A, &Context::new(vector, [single]), 2).unwrap();
         assert_eq!(state.ahead(), [single]);
     }
 
     #[test]
     fn a_delta_has_one_value_and_follows_only_the_earlier_writes_of_its_replica() {
         let mut at_a = Siblings::default();
-        let first = at_a.write(A, &VectorClock::new(), 1_u64).unwrap();
+        let first = at_a.write(A, &Context::default(), 1_u64).unwrap();
         let early = at_a.clone();
-        at_a.write(A, &VectorClock::new(), 2).unwrap();
+        at_a.write(A, &Context::default(), 2).unwrap();
         let (mut at_b, seen) = (at_a.clone(), Context::new(VectorClock::new(), [first]));
-        let dot = at_a.replace(A, &seen, 3).unwrap();
+        let dot = at_a.write(A, &seen, 3).unwrap();
         let delta = Siblings::decode_all(at_a.delta(dot, &seen).to_bytes().into()).unwrap();
         assert_eq!((delta.is_delta(), at_a.is_delta(), values(&delta)), (true, false, vec![3]));
         assert_eq!(
@@ -473,12 +474,12 @@ mod tests {
                     (2, _) => {
                         let seen = Context::new(VectorClock::new(), other.dotted().last().map(|(dot, _)| dot));
                         let mut before = state.clone();
-                        let dot = state.replace(NodeId(at as u16), &seen, value).unwrap();
+                        let dot = state.write(NodeId(at as u16), &seen, value).unwrap();
                         assert!(before.precedes(&state.delta(dot, &seen)));
                         before.join(&state.delta(dot, &seen));
                         assert_eq!(&before, state);
                     }
-                    _ => _ = state.write(NodeId(at as u16), other.context(), value).unwrap(),
+                    _ => _ = state.write(NodeId(at as u16), &other.context().clone().into(), value).unwrap(),
                 }
             }
         }

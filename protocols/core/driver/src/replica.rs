@@ -52,7 +52,7 @@ pub struct Replica<P: Protocol> {
     me: NodeId,
     /// The snapshots that the core has requested. It receives them with the next burst.
     images: Vec<(Index, Image)>,
-    /// The commits that [`serve_until`](Self::serve_until) has left for the next burst.
+    /// The commits that [`serve`](Self::serve) has left for the next burst.
     postponed: Vec<Commit>,
 }
 
@@ -110,25 +110,16 @@ impl<P: Protocol> Replica<P> {
 
     /// Executes the commits and answers clients. `clock` reads the time. `watch` receives all [`News`], each with the hash chain
     /// at that time.
-    pub fn serve(
-        &mut self,
-        clock: impl Fn() -> Time,
-        clients: &mut impl Clients,
-        watch: impl FnMut(News<'_>, &Chain),
-    ) -> Result<(), RestoreError> {
-        self.serve_until(Time(u64::MAX), clock, clients, watch)
-    }
-
-    /// As [`serve`](Self::serve), but a leader that is still executing at `until` leaves the other commits for
-    /// the next burst. Its heartbeats wait for the end of this one.
+    ///
+    /// A leader that is still executing at `until` leaves the other commits for the next burst. Its heartbeats wait for the
+    /// end of this one.
     ///
     /// The core cannot notice. Commits keep their order, and only entries and queries are postponed, of which it
     /// hears nothing. Any other commit, and the loss of the leadership, makes all of them due. A postponed query
     /// reads the same state as it would have at once.
-    #[doc(hidden)]
-    pub fn serve_until(
+    pub fn serve(
         &mut self,
-        until: Time,
+        until: Option<Time>,
         clock: impl Fn() -> Time,
         clients: &mut impl Clients,
         mut watch: impl FnMut(News<'_>, &Chain),
@@ -150,7 +141,8 @@ impl<P: Protocol> Replica<P> {
             for _ in 0..group.len() {
                 if leads && commands >= COMMANDS_PER_LOOK {
                     commands = 0;
-                    if clock() >= until && commits.as_slice().iter().all(may_wait) {
+                    if until.is_some_and(|until| clock() >= until) && commits.as_slice().iter().all(may_wait)
+                    {
                         break 'executing;
                     }
                 }

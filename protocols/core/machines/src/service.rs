@@ -191,7 +191,7 @@ impl<M: Machine> Service<M> {
     }
 
     fn open(&mut self, burst: &Burst<'_>, answers: &mut impl Answers) {
-        let outcome = self.sessions.open_in(burst.session, burst.generation());
+        let outcome = self.sessions.open(burst.session, burst.generation());
         if let Some(answer) = self.begin_outcomes(burst.session, Sequence::ZERO, 1, answers) {
             answer.push_outcome(outcome);
         }

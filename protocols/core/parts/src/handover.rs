@@ -24,8 +24,8 @@ pub struct Handover(Option<Attempt>);
 struct Attempt {
     /// `None` until it is chosen.
     successor: Option<NodeId>,
-    /// The last round of heartbeats before the order, if the leader has stated it.
-    round: Option<u64>,
+    /// The last round of heartbeats before the order.
+    round: u64,
     /// Time at which the leader resumes.
     deadline: Time,
     is_asked: bool,
@@ -38,8 +38,6 @@ pub struct Follower {
     pub node: NodeId,
     /// The follower has acknowledged every entry up to this one.
     pub acknowledged: Index,
-    /// When its last message arrived.
-    pub last_message_at: Time,
 }
 
 impl Handover {
@@ -49,37 +47,16 @@ impl Handover {
         self.0.is_some()
     }
 
-    /// Begins a transfer to `to`, unless one is in progress. If `to` is not a follower, the successor is the one that has acknowledged
-    /// most. Among equals it is the one whose last message is most recent, because the others may be down. The successor has until
-    /// `deadline` to acknowledge everything that the leader has proposed.
-    pub fn begin(&mut self, to: Option<NodeId>, followers: impl Iterator<Item = Follower>, deadline: Time) {
-        if let Some(best) =
-            followers.max_by_key(|it| (to == Some(it.node), it.acknowledged, it.last_message_at))
-        {
-            self.0.get_or_insert(Attempt {
-                successor: Some(best.node),
-                round: None,
-                deadline,
-                is_asked: false,
-            });
-        }
-    }
-
-    /// The same, but if `to` is not a follower, [`choose`](Self::choose) finds the successor later. `round` is the last round of heartbeats.
-    /// Returns whether the leader must begin another one.
-    #[doc(hidden)]
-    pub fn begin_after(
-        &mut self,
-        round: u64,
-        to: Option<NodeId>,
-        followers: NodeSet,
-        deadline: Time,
-    ) -> bool {
+    /// Begins a transfer to `to`, unless one is in progress. If `to` is not a follower, [`choose`](Self::choose) finds the successor
+    /// later. The successor has until `deadline` to acknowledge everything that the leader has proposed.
+    ///
+    /// `round` is the last round of heartbeats. Returns whether the leader must begin another one.
+    pub fn begin(&mut self, round: u64, to: Option<NodeId>, followers: NodeSet, deadline: Time) -> bool {
         if self.is_active() || followers.is_empty() {
             return false;
         }
         let successor = to.filter(|to| followers.contains(*to));
-        self.0 = Some(Attempt { successor, round: Some(round), deadline, is_asked: false });
+        self.0 = Some(Attempt { successor, round, deadline, is_asked: false });
         successor.is_none()
     }
 
@@ -87,14 +64,14 @@ impl Handover {
     #[doc(hidden)]
     #[must_use]
     pub fn hurries(&self, sent_round: u64, answered_round: u64) -> bool {
-        let Some(Attempt { round: Some(round), is_asked: false, .. }) = self.0 else { return false };
+        let Some(Attempt { round, is_asked: false, .. }) = self.0 else { return false };
         sent_round <= round && round < answered_round
     }
 
     /// Chooses the successor, if that is still open. Each follower comes with the last round that it has answered.
     #[doc(hidden)]
     pub fn choose(&mut self, last: Index, mut followers: impl Iterator<Item = (Follower, u64)>) {
-        if let Some(Attempt { successor: successor @ None, round: Some(old), .. }) = &mut self.0
+        if let Some(Attempt { successor: successor @ None, round: old, .. }) = &mut self.0
             && let Some((follower, _)) = followers.find(|(it, round)| round > old && it.acknowledged == last)
         {
             *successor = Some(follower.node);
@@ -134,11 +111,10 @@ mod tests {
 
     #[test]
     fn a_late_reply_to_an_old_heartbeat_does_not_make_its_sender_the_successor() {
-        let follower =
-            |node, at| Follower { node: NodeId(node), acknowledged: Index(5), last_message_at: Time(at) };
-        let followers = [follower(1, 10), follower(2, 20)];
+        let follower = |node| Follower { node: NodeId(node), acknowledged: Index(5) };
+        let followers = [follower(1), follower(2)];
         let mut handover = Handover::default();
-        assert!(handover.begin_after(29, None, NodeSet::first(3), Time(99)));
+        assert!(handover.begin(29, None, NodeSet::first(3), Time(99)));
         for (rounds, successor) in [([10, 29], None), ([30, 29], Some(1)), ([30, 31], Some(1))] {
             handover.choose(Index(5), followers.into_iter().zip(rounds));
             assert_eq!(

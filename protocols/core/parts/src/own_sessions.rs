@@ -98,7 +98,7 @@ impl OwnSessions {
             Some(true) => Opening::AlreadyOpen,
             Some(false) => Opening::Expired,
             // A late copy of the request that opened a session: the session was evicted to make room and stays closed.
-            None if self.open.open_in(session, None).status == Outcome::EXPIRED => Opening::Expired,
+            None if self.open.open(session, None).status == Outcome::EXPIRED => Opening::Expired,
             None => {
                 self.remember(session, true);
                 Opening::New

@@ -97,19 +97,8 @@ impl Rewriting {
 
     /// Writes the next items in one record. `items` are all that are left, each with its place in the table and its key, and the
     /// table has `places` places. The rewrite is complete once all are written: items that are added later are written as changes.
+    /// The record is complete at `record_bytes`.
     pub fn write<'a, P: Protocol, T: Wire>(
-        &mut self,
-        items: impl Iterator<Item = (usize, &'a [u8], impl Borrow<T>)>,
-        places: usize,
-        record: impl FnOnce(Items<T>) -> P::Record,
-        effects: &mut Effects<P>,
-    ) {
-        self.write_up_to(RECORD_BYTES, items, places, record, effects);
-    }
-
-    /// The same with a record that is complete at `record_bytes`.
-    #[doc(hidden)]
-    pub fn write_up_to<'a, P: Protocol, T: Wire>(
         &mut self,
         record_bytes: usize,
         mut items: impl Iterator<Item = (usize, &'a [u8], impl Borrow<T>)>,
@@ -167,7 +156,7 @@ mod tests {
         assert_eq!(rewriting.task(10, Lsn(5), &mut effects), Some(Task::Begin));
         rewriting.begun(effects.persist(0));
         assert_eq!(rewriting.task(10, Lsn(5), &mut effects), Some(Task::Write { next: 0 }));
-        rewriting.write(items(), 4, count, &mut effects);
+        rewriting.write(RECORD_BYTES, items(), 4, count, &mut effects);
         rewriting.grew(6);
         assert_eq!(
             rewriting.task(10, Lsn(5), &mut effects),
@@ -176,7 +165,7 @@ mod tests {
         );
         rewriting.grew(1);
         assert_eq!(rewriting.task(10, Lsn(5), &mut effects), Some(Task::Write { next: 3 }));
-        rewriting.write(items().skip(3), 4, count, &mut effects);
+        rewriting.write(RECORD_BYTES, items().skip(3), 4, count, &mut effects);
         let records: Vec<u64> = effects.records().map(|(_, written)| *written).collect();
         assert_eq!(records, [0, 3, 1]);
         assert_eq!(rewriting.task(usize::MAX, Lsn(7), &mut effects), None);

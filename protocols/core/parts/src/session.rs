@@ -102,13 +102,8 @@ impl Sessions {
     }
 
     /// Opens a session. If the table is full, the client with the most sessions loses one. Opening a session twice has no effect,
-    /// and an evicted session stays closed. The session has the generation that [`Batch::of`](qlab_kernel::Batch::of) gives it.
-    pub fn open(&mut self, id: SessionId) -> Outcome {
-        self.open_in(id, id.counted_generation())
-    }
-
-    /// The same in the generation that the client has named, if any.
-    pub fn open_in(&mut self, id: SessionId, generation: Option<Generation>) -> Outcome {
+    /// and an evicted session stays closed. `generation` is the one that the client has named, if any.
+    pub fn open(&mut self, id: SessionId, generation: Option<Generation>) -> Outcome {
         if generation.is_some() && !self.floors.contains_key(&id.owner()) {
             self.begin_generations(id.owner());
         }
@@ -319,10 +314,15 @@ mod tests {
         session.once(Sequence(sequence), || Outcome { status: 0, number: fresh })
     }
 
+    /// Opens a session in the generation that `Batch::of` gives it.
+    fn open(table: &mut Sessions, id: SessionId) -> Outcome {
+        table.open(id, id.counted_generation())
+    }
+
     #[test]
     fn retry_returns_the_first_answer_even_out_of_order() {
         let mut table = Sessions::default();
-        table.open(SESSION);
+        open(&mut table, SESSION);
         assert_eq!(run(&mut table, 2, 1, 20).number, 20);
         assert_eq!(run(&mut table, 1, 1, 10).number, 10);
         assert_eq!(run(&mut table, 2, 1, 99).number, 20);
@@ -335,7 +335,7 @@ mod tests {
     fn requests_without_a_session_or_beyond_the_window_are_not_executed() {
         let mut table = Sessions::default();
         assert!(table.enter(SESSION, Sequence(1)).is_none());
-        table.open(SESSION);
+        open(&mut table, SESSION);
         assert_eq!(run(&mut table, SESSION_WINDOW + 1, 1, 1).status, Outcome::OUT_OF_WINDOW);
         assert_eq!(run(&mut table, SESSION_WINDOW, 1, 1).status, 0);
     }
@@ -343,10 +343,10 @@ mod tests {
     #[test]
     fn a_snapshot_of_the_largest_table_keeps_its_sessions_and_its_room() {
         let mut table = Sessions::new(SESSIONS_CEILING);
-        (0..2 * SESSIONS_CEILING as u64).for_each(|id| _ = table.open(SessionId(id)));
+        (0..2 * SESSIONS_CEILING as u64).for_each(|id| _ = open(&mut table, SessionId(id)));
         let mut restored = Sessions::decode_all(table.to_bytes().into()).unwrap();
         for id in [0, 1 << 20].map(SessionId) {
-            assert_eq!(restored.open(id), table.open(id));
+            assert_eq!(open(&mut restored, id), open(&mut table, id));
         }
         assert_eq!((restored.len(), restored.to_bytes()), (SESSIONS_CEILING, table.to_bytes()));
     }
@@ -354,12 +354,12 @@ mod tests {
     #[test]
     fn full_table_evicts_the_least_recently_used_session() {
         let mut table = Sessions::default();
-        table.open(SESSION);
+        open(&mut table, SESSION);
         for id in 0..SESSIONS_MAX as u64 - 1 {
-            table.open(SessionId(1000 + id));
+            open(&mut table, SessionId(1000 + id));
         }
         run(&mut table, 1, 1, 1);
-        table.open(SessionId(7));
+        open(&mut table, SessionId(7));
         assert_eq!(table.len(), SESSIONS_MAX);
         assert!(table.enter(SESSION, Sequence(1)).is_some());
         assert!(table.enter(SessionId(1000), Sequence(1)).is_none());
@@ -368,11 +368,11 @@ mod tests {
     #[test]
     fn late_copy_of_an_opening_request_does_not_reopen_an_evicted_session() {
         let mut table = Sessions::new(1);
-        table.open(SESSION);
-        table.open(SessionId(43));
+        open(&mut table, SESSION);
+        open(&mut table, SessionId(43));
         let mut restored = Sessions::decode_all(table.to_bytes().into()).unwrap();
         for table in [&mut table, &mut restored] {
-            assert_eq!(table.open(SESSION).status, Outcome::EXPIRED);
+            assert_eq!(open(table, SESSION).status, Outcome::EXPIRED);
             assert!(table.enter(SESSION, Sequence(1)).is_none());
         }
     }
@@ -381,9 +381,9 @@ mod tests {
     fn client_that_opens_too_many_sessions_evicts_only_its_own() {
         let mut table = Sessions::default();
         let others: Vec<SessionId> = (0..1000).map(|number| SessionId::owned(1, number)).collect();
-        others.iter().for_each(|id| _ = table.open(*id));
+        others.iter().for_each(|id| _ = open(&mut table, *id));
         for number in 0..2 * SESSIONS_MAX as u64 {
-            table.open(SessionId::owned(2, number));
+            open(&mut table, SessionId::owned(2, number));
         }
         assert!(others.iter().all(|id| table.enter(*id, Sequence(1)).is_some()));
         assert_eq!(table.len(), SESSIONS_MAX);
@@ -392,17 +392,13 @@ mod tests {
     #[test]
     fn sessions_that_have_left_the_list_stay_closed_once_their_client_names_a_generation() {
         let mut table = Sessions::new(1);
-        table.open_in(SessionId::owned(1, 0), Some(Generation::ZERO));
-        assert_eq!(
-            table.open_in(SessionId::owned(1, 1), None).status,
-            Outcome::OPENED,
-            "the list is complete"
-        );
+        table.open(SessionId::owned(1, 0), Some(Generation::ZERO));
+        assert_eq!(table.open(SessionId::owned(1, 1), None).status, Outcome::OPENED, "the list is complete");
         let old = || (0..SESSIONS_MAX as u64 + 9).map(SessionId);
-        assert!(old().all(|id| table.open_in(id, None).status == Outcome::OPENED));
-        assert_eq!(table.open_in(SessionId(1 << 40), Some(Generation::ZERO)).status, Outcome::OPENED);
-        assert!(old().all(|id| table.open_in(id, None).status == Outcome::EXPIRED));
-        assert_eq!(table.open_in(SessionId::owned(2, 1), None).status, Outcome::OPENED, "another client");
+        assert!(old().all(|id| table.open(id, None).status == Outcome::OPENED));
+        assert_eq!(table.open(SessionId(1 << 40), Some(Generation::ZERO)).status, Outcome::OPENED);
+        assert!(old().all(|id| table.open(id, None).status == Outcome::EXPIRED));
+        assert_eq!(table.open(SessionId::owned(2, 1), None).status, Outcome::OPENED, "another client");
     }
 
     proptest! {
@@ -414,7 +410,7 @@ mod tests {
             let (mut table, mut executed) = (Sessions::new(room), std::collections::BTreeSet::new());
             for (client, number) in calls {
                 let id = SessionId::owned(client, number);
-                let outcome = table.open_in(id, Some(Generation(number % 8)));
+                let outcome = table.open(id, Some(Generation(number % 8)));
                 if let Some(mut session) = table.enter(id, Sequence(1)) {
                     prop_assert_eq!(outcome.status, Outcome::OPENED);
                     session.once(Sequence(1), || {
@@ -423,7 +419,7 @@ mod tests {
                     });
                 } else {
                     let (other, floor) = (SessionId::owned(client, 99), Some(Generation(outcome.number)));
-                    prop_assert_eq!(table.clone().open_in(other, floor).status, Outcome::OPENED);
+                    prop_assert_eq!(table.clone().open(other, floor).status, Outcome::OPENED);
                 }
                 table = Sessions::decode_all(table.to_bytes().into()).unwrap();
             }
@@ -432,7 +428,7 @@ mod tests {
         #[test]
         fn each_request_number_is_executed_at_most_once(calls in prop::collection::vec((1_u64..40, 0_u64..40), 1..200)) {
             let mut table = Sessions::default();
-            table.open(SESSION);
+            open(&mut table, SESSION);
             let mut executed = std::collections::BTreeMap::new();
             for (fresh, (sequence, settled)) in calls.into_iter().enumerate() {
                 let mut session = table.enter(SESSION, Sequence(settled)).unwrap();

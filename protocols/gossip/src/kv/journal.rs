@@ -143,7 +143,7 @@ impl GossipStore {
             }
             Some(Task::Write { next }) => {
                 let record = |writes| Record::Store(Change::Rewritten { writes });
-                self.journal.rewriting.write_up_to(
+                self.journal.rewriting.write(
                     self.config.limits.record_bytes(),
                     self.registers.from(next),
                     self.registers.places(),

@@ -9,7 +9,7 @@ use qlab_kernel::NodeId;
 
 fn run(text: &str) -> Result<ScenarioOutput, ScenarioError> {
     let systems: Vec<_> = qlab_node::entry::builtin().iter().filter_map(|entry| entry.scenarios).collect();
-    scenario::run(&systems, text)
+    scenario::run(&systems, text).0
 }
 
 fn node(nodes: u16) -> impl Strategy<Value = NodeId> {

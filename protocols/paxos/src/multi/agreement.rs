@@ -307,7 +307,7 @@ impl MultiPaxos {
         if let Role::Leader(leader) = &mut self.role {
             let deadline = now + self.config.election_timeout_min;
             let round = leader.requests.reads.round();
-            leader.heartbeat_due |= leader.handover.begin_after(round, to, self.seat.peers(), deadline);
+            leader.heartbeat_due |= leader.handover.begin(round, to, self.seat.peers(), deadline);
         }
     }
 

@@ -46,11 +46,7 @@ impl Stream {
     }
 
     pub(crate) fn progress(&self) -> Follower {
-        Follower {
-            node: self.node,
-            acknowledged: self.window.first().unwrap_or(self.next).previous(),
-            last_message_at: self.last_message_at,
-        }
+        Follower { node: self.node, acknowledged: self.window.first().unwrap_or(self.next).previous() }
     }
 
     /// Skips the slots before `index`, which need not be sent any more.

@@ -26,7 +26,7 @@ impl Abd {
                 let images = registers.map(|(place, register)| (place, &register.key[..], &register.version));
                 let places = self.registers.len();
                 let (bytes, record) = (self.config.limits.record_bytes(), |images| Record::Images { images });
-                self.rewriting.write_up_to(bytes, images, places, record, effects);
+                self.rewriting.write(bytes, images, places, record, effects);
             }
         }
     }

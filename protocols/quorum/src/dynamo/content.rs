@@ -136,7 +136,9 @@ pub(crate) mod tests {
             let mut state = State::default();
             for (node, has_read, content) in writes {
                 let read = if has_read { state.context().clone() } else { VectorClock::new() };
-                state.write(NodeId(node), &read, content).expect("fewer siblings than the maximum");
+                state
+                    .write(NodeId(node), &read.clone().into(), content)
+                    .expect("fewer siblings than the maximum");
             }
             state
         })

@@ -31,7 +31,7 @@ impl Dynamo {
                 let images = self.store.from(next).map(|(place, entry)| (place, &*entry.key, &entry.state));
                 let places = self.store.len();
                 let (bytes, record) = (self.config.limits.record_bytes(), |images| Record::Images { images });
-                self.rewriting.write_up_to(bytes, images, places, record, effects);
+                self.rewriting.write(bytes, images, places, record, effects);
             }
         }
     }

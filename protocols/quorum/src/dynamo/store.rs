@@ -181,7 +181,7 @@ mod tests {
         let mut state = state.clone();
         let content = Content { written_at: HybridTime::default(), value: value.map(Bytes::from_static) };
         let read = state.context().clone();
-        state.write(NodeId(0), &read, content).unwrap();
+        state.write(NodeId(0), &read.clone().into(), content).unwrap();
         state
     }
 

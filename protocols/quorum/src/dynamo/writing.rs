@@ -79,9 +79,8 @@ impl Dynamo {
         let written_at = self.timestamp(last);
         mutant!(CLOCK_FROM_ZERO, written_at = HybridTime { physical_ns: now.0, counter: 0 });
         let content = Content { written_at, value };
-        let dot = state
-            .replace(self.seat.me, &seen, content)
-            .expect("`expected_outcome` checked that there is room");
+        let dot =
+            state.write(self.seat.me, &seen, content).expect("`expected_outcome` checked that there is room");
         let outcome = Outcome { number: dot_number(dot), ..outcome };
         self.config.conflicts.resolve(&mut state);
         let delta = self.delta_of(&key, &state, dot, &seen);

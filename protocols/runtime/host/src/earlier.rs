@@ -28,7 +28,7 @@ pub fn check_journal<P: Protocol>(
     let recovered = decode::<P>(records).and_then(|records| {
         let mut replica =
             Replica::<P>::recover(seat, config, application, Time(0), records.into_iter(), last);
-        Ok(replica.serve(|| Time(0), &mut Clients::new(P::EVERY_REPLICA_ANSWERS), |_, _| {})?)
+        Ok(replica.serve(None, || Time(0), &mut Clients::new(P::EVERY_REPLICA_ANSWERS), |_, _| {})?)
     });
     recovered.with_context(|| {
         format!(

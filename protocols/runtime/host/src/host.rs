@@ -121,7 +121,7 @@ impl Host<'_> {
             }
             self.replica.burst(now, durable, self.paths.read(&mut self.endpoint, now));
             self.counts.bursts += 1;
-            self.carry_out(host_now, now + EXECUTION_TIME_MAX)?;
+            self.carry_out(host_now, Some(now + EXECUTION_TIME_MAX))?;
         }
     }
 
@@ -258,7 +258,7 @@ impl Host<'_> {
     }
 
     /// Carries out the replica's effects. `until` limits a leader's execution, by the core's clock.
-    pub(crate) fn carry_out(&mut self, now: Time, until: Time) -> anyhow::Result<()> {
+    pub(crate) fn carry_out(&mut self, now: Time, until: Option<Time>) -> anyhow::Result<()> {
         self.pressure = self.replica.write(now, &mut self.journal).context(JOURNAL_FAILED)?;
         self.replica.send(&self.waits.header(), &mut self.endpoint, &mut self.paths, &mut self.counts);
         self.replica.observe(now, &mut self.tracer, &mut self.observations);

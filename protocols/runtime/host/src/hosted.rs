@@ -36,7 +36,7 @@ pub(crate) trait Hosted {
     fn observe(&mut self, now: Time, tracer: &mut Tracer, observations: &mut Observations);
     fn serve(
         &mut self,
-        until: Time,
+        until: Option<Time>,
         now: &dyn Fn() -> Time,
         clients: &mut Clients,
         watch: &mut dyn FnMut(News<'_>, &Chain),
@@ -155,12 +155,12 @@ impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
 
     fn serve(
         &mut self,
-        until: Time,
+        until: Option<Time>,
         now: &dyn Fn() -> Time,
         clients: &mut Clients,
         watch: &mut dyn FnMut(News<'_>, &Chain),
     ) -> Result<(), RestoreError> {
-        self.replica.serve_until(until, now, clients, watch)
+        self.replica.serve(until, now, clients, watch)
     }
 
     fn has_news(&self, durable: Lsn) -> bool {

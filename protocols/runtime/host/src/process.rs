@@ -145,7 +145,7 @@ fn serve_any(
     };
     // Restores the state machine.
     // A replica is ready when it has executed its whole log.
-    host.carry_out(clock::now(), qlab_kernel::Time(u64::MAX))?;
+    host.carry_out(clock::now(), None)?;
     report(&Report::Ready { recovered_index: host.replica.chain().index.0 });
     host.run()
 }

@@ -114,7 +114,7 @@ fn start_transport(
 }
 
 fn connect(client: &mut ClientEndpoint) -> LinkId {
-    let (link, mut events) = (client.dial(NodeId(0)).expect("the replica is listed"), Vec::new());
+    let (link, mut events) = (client.dial(0, NodeId(0)).expect("the replica is listed"), Vec::new());
     while !events.contains(&ClientEvent::Up(link)) {
         next_events(client, &mut events);
     }

@@ -92,14 +92,8 @@ impl ClientEndpoint {
         self.rosters.push(roster);
     }
 
-    /// Begins to connect to a replica. [`ClientEvent::Up`] or [`ClientEvent::Down`] follows.
-    pub fn dial(&mut self, node: NodeId) -> Result<LinkId, DialError> {
-        self.dial_in(0, node)
-    }
-
-    /// The same for a replica of any group.
-    #[doc(hidden)]
-    pub fn dial_in(&mut self, group: usize, node: NodeId) -> Result<LinkId, DialError> {
+    /// Begins to connect to a replica of a group. [`ClientEvent::Up`] or [`ClientEvent::Down`] follows.
+    pub fn dial(&mut self, group: usize, node: NodeId) -> Result<LinkId, DialError> {
         let roster = &self.rosters[group];
         let replica = roster.replica(node).ok_or(DialError::UnknownNode(node))?;
         let config = match self.configs.entry((group, node)) {

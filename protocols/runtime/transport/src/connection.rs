@@ -68,7 +68,9 @@ impl Room {
     /// Nothing.
     pub const NONE: Self = Self::for_frames(0);
 
-    pub(crate) const fn for_frames(frames: usize) -> Self {
+    /// So many frames of any size.
+    #[must_use]
+    pub const fn for_frames(frames: usize) -> Self {
         Self { frames, bytes: usize::MAX, commands: None }
     }
 

@@ -189,12 +189,8 @@ impl Endpoint {
         }
     }
 
-    /// While this is set, the frames of clients stay with QUIC. Those of peers still arrive.
-    pub const fn hold_clients(&mut self, holds: bool) {
-        self.limit_clients(if holds { Room::NONE } else { Room::for_frames(usize::MAX) });
-    }
-
-    /// Limits what each call of [`receive`](Self::receive) takes from clients.
+    /// Limits what each call of [`receive`](Self::receive) takes from clients. The other frames stay with QUIC. Those of
+    /// peers still arrive.
     #[doc(hidden)]
     pub const fn limit_clients(&mut self, room: Room) {
         self.client_room = room;

@@ -113,7 +113,11 @@ pub fn schedule<S: Subject>(seed: u64, choice: Choice) -> Schedule {
 }
 
 /// The schedule of a seed for one of the system's [variants](Subject::VARIANTS), or for its usual worlds.
-pub fn schedule_of_variant<S: Subject>(seed: u64, choice: Choice, variant: Option<&'static str>) -> Schedule {
+pub(crate) fn schedule_of_variant<S: Subject>(
+    seed: u64,
+    choice: Choice,
+    variant: Option<&'static str>,
+) -> Schedule {
     schedule_with::<S>(seed, choice, variant, &Extremes::default())
 }
 

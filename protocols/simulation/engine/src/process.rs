@@ -214,7 +214,7 @@ impl<P: Protocol> Running<P> {
                 done.extend(Done::of(news, chain));
             }
         };
-        let served = self.replica.serve(|| now, &mut self.client_answers, observe);
+        let served = self.replica.serve(None, || now, &mut self.client_answers, observe);
         served.expect("the snapshot that a replica keeps is complete");
         self.client_answers.take_frames(&mut output.answers);
         Ok(())

@@ -90,13 +90,8 @@ impl Scenarios {
 }
 
 /// Runs a scenario of one of these systems to its end, or to the first error.
-pub fn run(systems: &[Scenarios], text: &str) -> Result<ScenarioOutput, ScenarioError> {
-    run_traced(systems, text).0
-}
-
-/// The same, and the steps up to its end or the error: each comment and command, and below a command what happened, also in `settle`.
-#[doc(hidden)]
-pub fn run_traced(systems: &[Scenarios], text: &str) -> (Result<ScenarioOutput, ScenarioError>, String) {
+/// Also returns the steps up to there: each comment and command, and below a command what happened, also in `settle`.
+pub fn run(systems: &[Scenarios], text: &str) -> (Result<ScenarioOutput, ScenarioError>, String) {
     let mut steps = String::new();
     (run_own_system(systems, text, &mut steps), steps)
 }

@@ -33,7 +33,8 @@ fn check(systems: &[Scenarios], file: &Path) -> Result<(), String> {
     if !text.starts_with("# ") {
         return Err("1: begin with a comment that says what the scenario shows".to_owned());
     }
-    let ScenarioOutput { difference, rewritten } = run(systems, &text).map_err(|error| error.to_string())?;
+    let ScenarioOutput { difference, rewritten } =
+        run(systems, &text).0.map_err(|error| error.to_string())?;
     if std::env::var_os("QLAB_REWRITE").is_some() {
         fs::write(file, rewritten).unwrap();
     } else if let Some(difference) = difference {

@@ -44,7 +44,10 @@ impl Store {
         let value = self.seen_by.len() as u64;
         let replica = &mut self.replicas[at];
         let node = NodeId(at as u16);
-        replica.siblings.write(node, &read.context, value).expect("there are fewer writes than SIBLINGS_MAX");
+        replica
+            .siblings
+            .write(node, &read.context.clone().into(), value)
+            .expect("there are fewer writes than SIBLINGS_MAX");
         replica.known.insert(value);
         replica.known.extend(&read.seen);
         self.seen_by.insert(value, read.seen.clone());

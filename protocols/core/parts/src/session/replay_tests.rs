@@ -7,7 +7,7 @@ use super::*;
 const FIRST: Option<Generation> = Some(Generation::ZERO);
 
 fn opens(table: &mut Sessions, id: SessionId, generation: Option<Generation>) -> bool {
-    table.open_in(id, generation).status == Outcome::OPENED
+    table.open(id, generation).status == Outcome::OPENED
 }
 
 fn executes(table: &mut Sessions, id: SessionId, sequence: u64) -> bool {
@@ -23,7 +23,7 @@ fn executes(table: &mut Sessions, id: SessionId, sequence: u64) -> bool {
 
 fn overflow_the_list(table: &mut Sessions, client: u16) {
     (100..SESSIONS_MAX as u64 + 200)
-        .for_each(|number| _ = table.open_in(SessionId::owned(client, number), None));
+        .for_each(|number| _ = table.open(SessionId::owned(client, number), None));
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn replays_of_dead_sessions_do_not_make_live_ones_evict_each_other() {
         let (mut table, live) = (Sessions::new(4), [SessionId(10), SessionId(11)]);
         for id in live {
             for dead in (0..4).map(SessionId) {
-                table.open_in(dead, generation);
+                table.open(dead, generation);
                 executes(&mut table, dead, 1);
             }
             assert!(opens(&mut table, id, Some(Generation(id.0))));
@@ -70,7 +70,7 @@ fn replays_of_dead_sessions_do_not_make_live_ones_evict_each_other() {
 #[test]
 fn undoing_a_write_undoes_its_use() {
     let (mut table, id) = (Sessions::new(2), SessionId(0));
-    table.open_in(id, FIRST);
+    table.open(id, FIRST);
     let (before, saved) = (table.to_bytes(), table.save([id].into_iter()));
     assert!(executes(&mut table, id, 1));
     table.put_back(saved);
@@ -92,8 +92,8 @@ fn the_first_generation_closes_a_session_that_a_replay_has_opened() {
 fn a_generation_that_is_named_for_an_open_or_listed_session_does_not_reopen_it() {
     for is_open in [true, false] {
         let (mut table, id) = (Sessions::new(1), SessionId(0));
-        table.open_in(id, None);
-        table.open_in(if is_open { id } else { SessionId(1) }, None);
+        table.open(id, None);
+        table.open(if is_open { id } else { SessionId(1) }, None);
         assert_eq!(opens(&mut table, id, FIRST), is_open);
         overflow_the_list(&mut table, 0);
         assert!(!opens(&mut table, id, FIRST) && !opens(&mut table, id, None));

@@ -38,14 +38,20 @@ fn a_backup_of_pbft_cannot_undo_the_latest_write_of_an_open_session() {
 fn a_session_stays_closed_for_the_next_4096_evictions() {
     let mut sessions = qlab_parts::Sessions::default();
     for number in 0..128 {
-        (0..64).for_each(|client| _ = sessions.open(SessionId::owned(client, number)));
+        for client in 0..64 {
+            open_session(&mut sessions, SessionId::owned(client, number));
+        }
     }
     // The first of these openings evicts it.
     let evicted = SessionId::owned(0, 64);
     assert!(sessions.clone().enter(evicted, Sequence(1)).is_some());
     let reopens_after = (0..4_096).find(|later| {
-        sessions.open(SessionId::owned(0, 128 + later));
-        sessions.open(evicted).status == qlab_kernel::Outcome::OPENED
+        open_session(&mut sessions, SessionId::owned(0, 128 + later));
+        open_session(&mut sessions, evicted).status == qlab_kernel::Outcome::OPENED
     });
     assert_eq!(reopens_after, None);
+}
+
+fn open_session(sessions: &mut qlab_parts::Sessions, id: SessionId) -> qlab_kernel::Outcome {
+    sessions.open(id, id.counted_generation())
 }

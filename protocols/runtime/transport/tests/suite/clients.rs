@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::cluster::{TIMEOUT, TestCluster, eventually, now};
 use bytes::Bytes;
 use qlab_kernel::{NodeId, Sink};
-use qlab_transport::{Arrival, ClientEvent, DialError, Dropped, Identity, Options};
+use qlab_transport::{Arrival, ClientEvent, DialError, Dropped, Identity, Options, Room};
 
 #[test]
 fn host_is_notified_when_a_client_connects_and_ends_and_answers_keep_their_order() {
@@ -45,7 +45,7 @@ fn a_request_that_comes_with_the_end_of_the_handshake_is_answered() {
     let mut host = cluster.start(0, Options::default());
     let mut client = cluster.client(cluster.client.clone());
     client.with(|endpoint| {
-        let link = endpoint.dial(NodeId(0)).unwrap();
+        let link = endpoint.dial(0, NodeId(0)).unwrap();
         let mut events = Vec::new();
         while !events.contains(&ClientEvent::Up(link)) {
             endpoint.flush();
@@ -152,7 +152,7 @@ fn host_that_stops_taking_requests_blocks_its_client_and_loses_no_request() {
 fn dialling_a_replica_that_is_not_listed_is_an_error() {
     let cluster = TestCluster::new(1);
     let client = cluster.client(cluster.client.clone());
-    let outcome = client.with(|endpoint| endpoint.dial(NodeId(9)));
+    let outcome = client.with(|endpoint| endpoint.dial(0, NodeId(9)));
     assert!(matches!(outcome, Err(DialError::UnknownNode(NodeId(9)))));
 }
 
@@ -161,13 +161,13 @@ fn requests_wait_while_the_host_holds_its_clients() {
     let mut cluster = TestCluster::new(1);
     let mut host = cluster.start(0, Options::default());
     let (client, link) = cluster.connect(0);
-    host.with(|endpoint| endpoint.hold_clients(true));
+    host.with(|endpoint| endpoint.limit_clients(Room::NONE));
     let counts = || host.with(|endpoint| endpoint.counts());
     let before = counts().udp_bytes_in;
     client.with(move |endpoint| endpoint.send(link, |sink| sink.put(&[7; 50_000])).unwrap());
     eventually(|| counts().udp_bytes_in > before + 50_000);
     assert_eq!(counts().client_frames_in, 0);
-    host.with(|endpoint| endpoint.hold_clients(false));
+    host.with(|endpoint| endpoint.limit_clients(Room::for_frames(usize::MAX)));
     assert_eq!(host.request().1[..], [7; 50_000]);
 }
 
@@ -176,7 +176,7 @@ fn a_held_client_keeps_its_connection_with_thousands_of_long_and_short_datagrams
     let mut cluster = TestCluster::new(1);
     let mut host = cluster.start(0, Options::default());
     let (client, link) = cluster.connect(0);
-    host.with(|endpoint| endpoint.hold_clients(true));
+    host.with(|endpoint| endpoint.limit_clients(Room::NONE));
     let frame = |number: usize| vec![number as u8; if number.is_multiple_of(3) { 900 } else { 20 }];
     for first in (0..3000).step_by(100) {
         let before = host.with(|endpoint| endpoint.counts()).udp_bytes_in;
@@ -188,7 +188,7 @@ fn a_held_client_keeps_its_connection_with_thousands_of_long_and_short_datagrams
         });
         eventually(|| host.with(|endpoint| endpoint.counts()).udp_bytes_in > before + 30_000);
     }
-    host.with(|endpoint| endpoint.hold_clients(false));
+    host.with(|endpoint| endpoint.limit_clients(Room::for_frames(usize::MAX)));
     assert!((0..3000).all(|number| host.request().1[..] == frame(number)));
 }
 

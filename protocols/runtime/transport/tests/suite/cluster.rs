@@ -245,7 +245,7 @@ impl Host {
 
 impl Client {
     pub(crate) fn dial(&self, node: u16) -> LinkId {
-        self.with(move |endpoint| endpoint.dial(NodeId(node)).unwrap())
+        self.with(move |endpoint| endpoint.dial(0, NodeId(node)).unwrap())
     }
 
     pub(crate) fn send(&self, link: LinkId, bytes: &[u8]) -> bool {

@@ -28,7 +28,7 @@ impl Echo {
             ClientEndpoint::start(client, cluster.client.clone(), cluster.roster(), Options::default());
         let mut echo = Self { client: client.unwrap(), replica: replica.unwrap(), links: Vec::new() };
         for _ in 0..connections {
-            let link = echo.client.dial(NodeId(0)).unwrap();
+            let link = echo.client.dial(0, NodeId(0)).unwrap();
             assert_eq!(echo.events(1), [ClientEvent::Up(link)]);
             echo.links.push(link);
         }

@@ -262,6 +262,8 @@ fn covers(context: &VectorClock, dot: Dot) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use qlab_causality::dotted::Context;
+
     use super::*;
 
     const KEY: Bytes = Bytes::from_static(b"key");
@@ -270,7 +272,7 @@ mod tests {
         let mut state = State::default();
         let written_at = HybridTime { physical_ns, counter: 0 };
         let content = Content { written_at, value: Some(Bytes::from_static(b"value")) };
-        state.write(NodeId(node), &VectorClock::new(), content).unwrap();
+        state.write(NodeId(node), &Context::default(), content).unwrap();
         state
     }
 
