@@ -5,7 +5,7 @@ use std::hint::black_box;
 use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
 use qlab_causality::HybridTime;
-use qlab_causality::context::put_update;
+use qlab_causality::context::ClientContext;
 use qlab_causality::dotted::Context;
 use qlab_kernel::{NodeId, Wire};
 use qlab_quorum::dynamo::{Content, Digest, State};
@@ -61,13 +61,14 @@ fn states(criterion: &mut Criterion) {
 }
 
 fn envelopes(criterion: &mut Criterion) {
-    let siblings = siblings(3);
+    let mut context = ClientContext::<()>::default();
+    context.add_read(siblings(3).context());
     let value = [7; VALUE_BYTES];
     criterion.bench_function("dynamo/update", |bencher| {
         let mut bytes = Vec::new();
         bencher.iter(|| {
             bytes.clear();
-            put_update(&mut bytes, black_box(siblings.context()), Some(black_box(&value)));
+            black_box(&context).put(&mut bytes, Some(black_box(&value)));
             bytes.len()
         });
     });

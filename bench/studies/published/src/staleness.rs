@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_causality::VectorClock;
-use qlab_causality::context::{Reading, Update};
+use qlab_causality::context::{Put, Reading};
 use qlab_kernel::{Batch, Command, Input, NodeId, ReplyBody, Request, Sequence, SessionId, Ticket};
 use qlab_quorum::Dynamo;
 use qlab_quorum::dynamo::{Config, Conflicts};
@@ -166,7 +166,7 @@ impl Figure {
             world.step();
         }
         let value = Bytes::copy_from_slice(&number.to_le_bytes());
-        let update = Update { context: VectorClock::new(), value: Some(value.clone()) }.encoded();
+        let update = Put { context: VectorClock::new().into(), value: Some(value.clone()) }.encoded();
         ask(
             world,
             WRITER,

@@ -1,7 +1,7 @@
 //! The same for stores without a log. Each sample is what the `fill` of its kind left in its release.
 
 use qlab_causality::VectorClock;
-use qlab_causality::context::{Reading, Update};
+use qlab_causality::context::{Put, Reading};
 use qlab_kernel::ids::Generation;
 use qlab_kernel::{Batch, Command, Outcome, Request, Sequence, SessionId};
 use qlab_machines::kv;
@@ -82,7 +82,7 @@ fn reading(store: &mut Store<Dynamo>, key: u8) -> Reading {
 
 fn update(store: &mut Store<Dynamo>, key: u8, context: VectorClock, value: Option<&'static str>) {
     let status = if value.is_some() { kv::STORED } else { kv::DELETED };
-    let update = Update { context, value: value.map(Into::into) };
+    let update = Put { context: context.into(), value: value.map(Into::into) };
     store.write(Command::Put { key: &[key], value: &update.encoded() }, status);
 }
 

@@ -47,7 +47,15 @@ pub struct Put {
 }
 
 impl Put {
-    /// Decodes the value of a put command, which [`ClientContext::put`] or [`Update`] has encoded.
+    /// The value of a put command with this content.
+    #[must_use]
+    pub fn encoded(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        encode_put(&mut bytes, &self.context.vector, self.context.dots.iter(), self.value.as_deref());
+        bytes
+    }
+
+    /// Decodes the value of a put command.
     pub fn decode(bytes: Bytes) -> Result<Self, WireError> {
         let mut reader = Reader::new(bytes);
         let kind = reader.u8()?;
@@ -70,54 +78,28 @@ impl Put {
     #[must_use]
     pub fn has_valid_context(&self, replicas: usize) -> bool {
         let Context { vector, dots } = &self.context;
-        is_valid(vector, replicas)
+        vector.len() <= replicas
+            && (0..replicas).all(|node| vector.get(NodeId(node as u16)) <= COUNT_MAX)
             && dots.iter().all(|dot| usize::from(dot.node.0) < replicas && dot.count <= COUNT_MAX)
     }
 }
 
-fn is_valid(vector: &VectorClock, replicas: usize) -> bool {
-    vector.len() <= replicas && (0..replicas).all(|node| vector.get(NodeId(node as u16)) <= COUNT_MAX)
-}
-
-/// The content of a put without single dots.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Update {
-    /// Covers the writes that this one replaces.
-    pub context: VectorClock,
-    /// The value to write; `None` deletes the key.
-    pub value: Option<Bytes>,
-}
-
-impl Update {
-    /// Encodes the update as the value of a put command.
-    #[must_use]
-    pub fn encoded(&self) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        put_update(&mut bytes, &self.context, self.value.as_deref());
-        bytes
+/// Appends the value of a put command. A `value` of `None` deletes the key.
+fn encode_put<'a>(
+    bytes: &mut Vec<u8>,
+    vector: &VectorClock,
+    dots: impl ExactSizeIterator<Item = &'a Dot>,
+    value: Option<&[u8]>,
+) {
+    let kind = if value.is_some() { HAS_VALUE } else { 0 };
+    bytes.push(if dots.len() > 0 { kind | HAS_DOTS } else { kind });
+    vector.encode(bytes);
+    if dots.len() > 0 {
+        varint::put(bytes, dots.len() as u64);
+        for dot in dots {
+            dot.put(bytes);
+        }
     }
-
-    /// Decodes the value of a put command.
-    pub fn decode(bytes: Bytes) -> Result<Self, WireError> {
-        let mut reader = Reader::new(bytes);
-        let has_value = reader.bool("presence of a value")?;
-        let context = VectorClock::decode(&mut reader)?;
-        let value = has_value.then(|| reader.take_rest());
-        reader.finish()?;
-        Ok(Self { context, value })
-    }
-
-    /// Whether the replicas of a cluster of this size can have created the context.
-    #[must_use]
-    pub fn has_valid_context(&self, replicas: usize) -> bool {
-        is_valid(&self.context, replicas)
-    }
-}
-
-/// Appends an encoded `Update`. A `value` of `None` deletes the key.
-pub fn put_update(bytes: &mut Vec<u8>, context: &VectorClock, value: Option<&[u8]>) {
-    value.is_some().encode(bytes);
-    context.encode(bytes);
     bytes.extend_from_slice(value.unwrap_or_default());
 }
 
@@ -175,14 +157,7 @@ impl<W> Default for ClientContext<W> {
 impl<W> ClientContext<W> {
     /// Appends the value of the next put command of the key. A `value` of `None` deletes the key.
     pub fn put(&self, bytes: &mut Vec<u8>, value: Option<&[u8]>) {
-        if self.uncovered.is_empty() {
-            return put_update(bytes, &self.covered, value);
-        }
-        bytes.push(if value.is_some() { HAS_DOTS | HAS_VALUE } else { HAS_DOTS });
-        self.covered.encode(bytes);
-        varint::put(bytes, self.uncovered.len() as u64);
-        self.uncovered.iter().for_each(|(dot, _)| dot.put(bytes));
-        bytes.extend_from_slice(value.unwrap_or_default());
+        encode_put(bytes, &self.covered, self.uncovered.iter().map(|(dot, _)| dot), value);
     }
 
     /// The own writes that [`put`](Self::put) names by their dots.
@@ -248,7 +223,7 @@ mod tests {
     #[test]
     fn invalid_contexts_are_rejected() {
         let is_valid =
-            |context: &VectorClock| Update { context: context.clone(), value: None }.has_valid_context(3);
+            |context: &VectorClock| Put { context: context.clone().into(), value: None }.has_valid_context(3);
         let mut context = VectorClock::new();
         assert!(is_valid(&context));
         context.raise(NodeId(2), COUNT_MAX);
@@ -258,7 +233,7 @@ mod tests {
         let mut context = VectorClock::new();
         context.raise(NodeId(3), 1);
         assert!(!is_valid(&context), "replica 3 does not exist");
-        assert!(Update::decode(Bytes::from_static(b"\x00\x01?!")).is_err(), "a deletion has no value");
+        assert!(Put::decode(Bytes::from_static(b"\x00\x01?!")).is_err(), "a deletion has no value");
     }
 
     #[test]
@@ -301,11 +276,14 @@ mod tests {
     proptest! {
         #[test]
         fn decoding_arbitrary_bytes_does_not_panic(bytes in prop::collection::vec(0_u8..4, 0..60)) {
-            if let Ok(update) = Update::decode(bytes.clone().into()) {
-                prop_assert_eq!(update.encoded(), bytes.clone());
-                let _ = update.has_valid_context(3);
+            if let Ok(put) = Put::decode(bytes.clone().into()) {
+                // Dots may come in any order, and repeatedly.
+                if bytes[0] & HAS_DOTS == 0 {
+                    prop_assert_eq!(put.encoded(), bytes.clone());
+                }
+                let _ = put.has_valid_context(3);
+                prop_assert_eq!(Put::decode(put.encoded().into()), Ok(put));
             }
-            let _ = Put::decode(bytes.clone().into()).map(|put| put.has_valid_context(3));
             let _ = Reading::decode(bytes.into());
         }
     }

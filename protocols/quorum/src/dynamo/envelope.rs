@@ -19,7 +19,7 @@ pub(crate) fn reading(state: &State, scratch: &mut Scratch) -> Bytes {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use qlab_causality::context::{Reading, Update};
+    use qlab_causality::context::{Put, Reading};
 
     use super::super::content::tests::any_state;
     use super::*;
@@ -31,9 +31,9 @@ mod tests {
             let current: Vec<Bytes> = state.values().filter_map(|content| content.value.clone()).collect();
             prop_assert_eq!(reading.values, current);
             prop_assert_eq!(&reading.context, state.context());
-            let update = Update { context: reading.context, value: None };
+            let update = Put { context: reading.context.into(), value: None };
             prop_assert!(update.has_valid_context(4));
-            prop_assert_eq!(Update::decode(update.encoded().into()), Ok(update));
+            prop_assert_eq!(Put::decode(update.encoded().into()), Ok(update));
         }
     }
 }

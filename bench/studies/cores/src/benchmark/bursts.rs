@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use criterion::{BatchSize, Bencher, BenchmarkId, Criterion, SamplingMode, Throughput};
-use qlab_causality::context::Update;
+use qlab_causality::context::Put;
 use qlab_engine::Pump;
 use qlab_gossip::kv::GossipStore;
 use qlab_kernel::{
@@ -80,7 +80,7 @@ fn stores(groups: &mut Groups<'_>) {
     writes::<CasPaxos>(groups, &Default::default(), &VALUE, |_| {});
     // These clients read nothing. With siblings, each of their writes would add one.
     let config = dynamo::Config { conflicts: dynamo::Conflicts::LastWriterWins, ..Default::default() };
-    let update = Update { context: Default::default(), value: Some(Bytes::from_static(&VALUE)) };
+    let update = Put { context: Default::default(), value: Some(Bytes::from_static(&VALUE)) };
     writes::<Dynamo>(groups, &config, &update.encoded(), |_| {});
     // Each burst is followed by rounds until all replicas have it.
     let config = qlab_gossip::kv::Config::default();

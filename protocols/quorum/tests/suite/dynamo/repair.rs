@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use qlab_causality::VectorClock;
-use qlab_causality::context::Update;
+use qlab_causality::context::Put;
 use qlab_kernel::path::Path;
 use qlab_kernel::{Command, NodeId, NodeSet};
 use qlab_quorum::dynamo::{Config, Conflicts};
@@ -13,7 +13,8 @@ use crate::{DELIVERED, UNDER_WAY};
 /// Replica 0 writes each key once, in a new session.
 fn write(cluster: &mut Cluster, session: u64, keys: u64) {
     crate::open(cluster, 0, session);
-    let value = Update { context: VectorClock::new(), value: Some(Bytes::from_static(&[7; 256])) }.encoded();
+    let value =
+        Put { context: VectorClock::new().into(), value: Some(Bytes::from_static(&[7; 256])) }.encoded();
     for key in 1..=keys {
         cluster.members[0].ask(session, key, Command::Put { key: &key.to_le_bytes(), value: &value });
         cluster.settle();

@@ -1,7 +1,7 @@
 //! The largest values.
 
 use bytes::Bytes;
-use qlab_causality::context::Update;
+use qlab_causality::context::Put;
 use qlab_kernel::command::{STORED, TOO_LARGE, VALUE_BYTES_MAX};
 use qlab_kernel::limits::RECORD_BYTES_MAX;
 use qlab_kernel::{Command, NodeId, Wire};
@@ -37,7 +37,7 @@ fn a_rewrite_puts_a_full_key_into_a_record_of_its_own() {
     config.limits.rewrite_log_bytes = 1 << 20;
     let mut cluster = cluster(7, &config);
     let update =
-        Update { context: NO_CONTEXT.clone(), value: Some(Bytes::from(vec![7; 120 << 10])) }.encoded();
+        Put { context: NO_CONTEXT.clone().into(), value: Some(Bytes::from(vec![7; 120 << 10])) }.encoded();
     let put_other = |cluster: &mut super::Cluster, sequence: u64| {
         cluster.members[0].ask(0, sequence, Command::Put { key: &sequence.to_le_bytes(), value: &update });
         cluster.settle();
