@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use qlab_host::control::{ContentStatus, Status};
-use qlab_host::internal::recorded_at_ns;
 use qlab_timed::effort::Effort;
 use serde::{Deserialize, Serialize};
 
@@ -130,7 +129,8 @@ fn converge(
         let contents = statuses.values().map(|groups| content(groups)).collect();
         let Some(compared) = replicas.pass(Step::Compared(contents))? else { return Ok(None) };
         if compared.are_equal {
-            let last_ns = |groups: &[Status]| groups.iter().map(recorded_at_ns).max().unwrap_or(0);
+            let last_ns =
+                |groups: &[Status]| groups.iter().map(Status::unchanged_since_ns).max().unwrap_or(0);
             let records = statuses.iter().map(|(node, groups)| (*node, last_ns(groups)));
             return Ok(Some(Convergence::Equal(records.collect())));
         }

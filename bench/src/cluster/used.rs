@@ -97,7 +97,7 @@ impl Used {
             by_group: vec![GroupUse {
                 cpu_us: status.cpu_us,
                 journal_ns: status.journal.commit_ns_total,
-                congested_ns: qlab_host::internal::congested_ns(status),
+                congested_ns: status.congested_ns,
             }],
             sent_bytes: Some(transport.peer_bytes_out + transport.client_bytes_out),
             bytes: Some(transport.peer_bytes_out + transport.client_bytes_in + transport.client_bytes_out),

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use qlab_host::config::Sizing;
 use qlab_host::control::{Observation, Order, Report, Status};
-use qlab_host::internal::touch_memory;
+use qlab_host::touch_memory;
 use qlab_host::trace::Trace;
 use qlab_kernel::limits::{SESSIONS_CEILING, SESSIONS_MAX};
 use qlab_loadgen::arrivals::Load as Offered;

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use qlab_host::control::{ContentStatus, Status};
-use qlab_host::internal::recorded_at_ns;
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_system::Eventual;
 
@@ -123,7 +122,7 @@ impl Wait {
 /// Since when equal replicas have been so, by the controller's clock: the last of them has made its last record then. The time
 /// of the question would include the controller's distance. `ahead_ns` says how far the clock of a replica is ahead.
 fn equal_since_ns(groups: &[Vec<Status>], ahead_ns: impl Fn(usize) -> u64) -> u64 {
-    let since_ns = |status: &Status| recorded_at_ns(status).wrapping_sub(ahead_ns(status.node.into()));
+    let since_ns = |status: &Status| status.unchanged_since_ns().wrapping_sub(ahead_ns(status.node.into()));
     groups.iter().flatten().map(since_ns).max().unwrap_or(0)
 }
 

@@ -170,6 +170,8 @@ pub struct Status {
     /// What an eventually consistent replica stores; `None` in other protocols.
     #[serde(default)]
     pub content: Option<ContentStatus>,
+    /// When such a replica made its last record, by the host's clock; `None` if it has made none since its start.
+    pub recorded_at_ns: Option<u64>,
     /// Processor time of the process so far, in microseconds: user and system, without the readings of its peak memory.
     pub cpu_us: u64,
     /// Peak of the resident memory, less the warmed pages that were not used, in KiB.
@@ -205,6 +207,16 @@ pub struct Status {
     pub journal: JournalStatus,
     /// Counters of the transport.
     pub transport: Counts,
+    /// The time in which a connection had a full congestion window, in nanoseconds.
+    pub congested_ns: u64,
+}
+
+impl Status {
+    /// A time since which the replica's content has not changed: that of its last record, or else that of this status.
+    #[must_use]
+    pub fn unchanged_since_ns(&self) -> u64 {
+        self.recorded_at_ns.map_or(self.at_ns, |at_ns| at_ns.min(self.at_ns))
+    }
 }
 
 /// A replica's [`Content`](qlab_kernel::eventual::Content).

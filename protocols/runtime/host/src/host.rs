@@ -362,10 +362,10 @@ impl Host<'_> {
             memory_peak_kib: usage.memory_peak_kib.unwrap_or_default(),
             journal: journal_status(&self.journal_counters),
             transport: self.endpoint.counts(),
+            congested_ns: self.endpoint.congested_ns(),
             ..status
         };
         status.counters.extend(counters.into_iter().map(|(name, count)| (name.to_owned(), count)));
-        crate::internal::set_congested_ns(&mut status, self.endpoint.congested_ns());
         status
     }
 

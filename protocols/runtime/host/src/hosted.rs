@@ -195,8 +195,8 @@ impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
         let core = self.replica.driver().core();
         status.content =
             core.content().map(|it| ContentStatus { ranges: it.ranges, in_transit: it.in_transit });
-        if let Some(at) = self.recorded_at.filter(|_| status.content.is_some()) {
-            crate::internal::set_unchanged_ns(status, status.at_ns.saturating_sub(at.0));
+        if status.content.is_some() {
+            status.recorded_at_ns = self.recorded_at.map(|at| at.0);
         }
         status.leader = core.leader().map(|node| node.0);
         status.members = core.members();

@@ -40,8 +40,6 @@ mod disk;
 pub mod earlier;
 mod host;
 mod hosted;
-#[doc(hidden)]
-pub mod internal;
 pub mod keys;
 mod observed;
 mod paths;
@@ -55,3 +53,4 @@ mod waits;
 mod waker;
 
 pub use tamper::{Honest, Tamper};
+pub use usage::touch_memory;
