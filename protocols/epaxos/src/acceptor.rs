@@ -5,7 +5,7 @@
 //! That answer leaves out the proposal if the question shows that its sender has it. No replica takes a commit without its proposal.
 
 use qlab_kernel::{Batch, Lsn, NodeId, mutant};
-use qlab_parts::internal::detached;
+use qlab_parts::copies::detached;
 
 use crate::ids::{Ballot, Id, Prefix};
 use crate::instances::Write;

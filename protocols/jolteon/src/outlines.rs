@@ -21,7 +21,7 @@ use qlab_bft::request::{ClientRequest, REQUESTS_MAX, Requests};
 use qlab_kernel::fields::ShortList;
 use qlab_kernel::{Effects, Event, NodeId, Time, wire};
 use qlab_keys::Digest;
-use qlab_parts::internal::time_on_slow_link;
+use qlab_parts::slow_link::time_on_slow_link;
 
 use crate::Jolteon;
 use crate::block::Block;

@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use qlab_kernel::{NodeId, NodeSet, Time};
-use qlab_parts::internal::{HashMap, prefetch};
+use qlab_parts::hash_maps::HashMap;
+use qlab_parts::prefetch::prefetch;
 use smallvec::SmallVec;
 
 use crate::Ballot;

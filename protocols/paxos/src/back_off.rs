@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use qlab_parts::internal::time_on_slow_link;
+use qlab_parts::slow_link::time_on_slow_link;
 
 /// How often the first back-off is doubled, at most. The limit set by the retry interval usually applies first.
 const DOUBLINGS_MAX: u32 = 16;

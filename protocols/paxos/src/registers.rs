@@ -1,7 +1,7 @@
 //! The registers that a replica knows: what its acceptor has promised and accepted in each. Each register is an instance of its own.
 
 use bytes::Bytes;
-use qlab_parts::internal::{Group, prefetch};
+use qlab_parts::prefetch::{Group, prefetch};
 use qlab_parts::{Keyed, Table};
 
 use crate::Ballot;

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use qlab_kernel::{Batch, Sequence, SessionId, Time};
-use qlab_parts::internal::HashMap;
+use qlab_parts::hash_maps::HashMap;
 
 /// The highest first number among the executed requests that begin with each session.
 #[derive(Debug, Default)]

@@ -100,6 +100,10 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use qlab_kernel::{Effects, Event, Input, Lsn, NodeId, Protocol, Seat, Time};
+use qlab_parts::copies::{Scratch, ShortKey};
+use qlab_parts::hash_maps::HashMap;
+use qlab_parts::prefetch::{AHEAD, next_group};
+use qlab_parts::rounds::Rounds;
 
 pub use config::Config;
 pub use message::{Message, Step};
@@ -108,7 +112,6 @@ pub use tag::{Tag, Version};
 
 use crate::quorums::Quorums;
 use operation::Operation;
-use qlab_parts::internal::{AHEAD, HashMap, Rounds, Scratch, ShortKey, next_group};
 use qlab_parts::rewriting::Rewriting;
 use qlab_parts::{Alarms, Coordinator, Incarnation, Outbox, OwnSessions};
 use registers::Registers;

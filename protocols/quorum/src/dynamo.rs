@@ -144,6 +144,10 @@ use bytes::Bytes;
 use qlab_kernel::{
     Effects, Event, Input, Lsn, NodeId, NodeSet, Protocol, Readings, Refusal, Request, Seat, Time, WallTime,
 };
+use qlab_parts::copies::{Scratch, ShortKey};
+use qlab_parts::hash_maps::HashSet;
+use qlab_parts::prefetch::{AHEAD, next_group};
+use qlab_parts::rounds::Rounds;
 
 pub use config::{Config, Conflicts, Guarantee};
 pub use content::{Content, State};
@@ -153,7 +157,6 @@ pub use record::{Forgotten, Record};
 
 use crate::quorums::Quorums;
 use operation::{Operation, Task};
-use qlab_parts::internal::{AHEAD, HashSet, Rounds, Scratch, ShortKey, next_group};
 use qlab_parts::rewriting::Rewriting;
 use qlab_parts::{Alarms, Coordinator, Incarnation, Outbox, OwnSessions};
 use ring::Ring;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use qlab_kernel::{Batch, Index, Lsn, Term, mutant};
-use qlab_parts::internal::LogMemory;
+use qlab_parts::copies::LogMemory;
 
 use crate::message::{Entry, Place};
 

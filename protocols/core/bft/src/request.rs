@@ -11,7 +11,7 @@ use qlab_kernel::limits::{BATCH_BYTES_MAX, PROOF_BYTES_MAX};
 use qlab_kernel::wire::put_bytes;
 use qlab_kernel::{Batch, NodeId, Reader, Request, Sink, Wire, WireError};
 use qlab_keys::{Digest, Hasher, MAC_BYTES, request_statement};
-use qlab_parts::internal::detached;
+use qlab_parts::copies::detached;
 
 /// Maximum number of requests in one entry.
 pub const REQUESTS_MAX: usize = 4096;

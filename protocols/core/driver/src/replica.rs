@@ -6,7 +6,7 @@ use qlab_kernel::{
     Request, Seat, Ticket, Time, WallTime,
 };
 use qlab_machines::{Answers, Application, RestoreError, answers};
-use qlab_parts::internal::AHEAD;
+use qlab_parts::prefetch::AHEAD;
 
 use crate::Driver;
 

@@ -1,7 +1,7 @@
 //! Lets a state machine prefetch for a group of commands before it executes them. No result depends on this.
 
 use qlab_kernel::Batch;
-use qlab_parts::internal::{AHEAD, Group};
+use qlab_parts::prefetch::{AHEAD, Group};
 
 use crate::Machine;
 

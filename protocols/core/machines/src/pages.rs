@@ -11,7 +11,7 @@ use std::ops::Range;
 
 use qlab_kernel::command::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use qlab_kernel::{Image, Section, Sections, WireError};
-use qlab_parts::internal::{Group, prefetch};
+use qlab_parts::prefetch::{Group, prefetch};
 use siphasher::sip::SipHasher13;
 
 /// Average bytes of a page. Larger pages take longer to search and to copy, smaller ones need more pointers.

@@ -22,9 +22,9 @@ use qlab_kernel::{
 
 use crate::ConfigError;
 use crate::config::in_range;
-use crate::internal::AHEAD;
 use crate::own_sessions::Client;
 pub use crate::own_sessions::ClientWrite;
+use crate::prefetch::AHEAD;
 use crate::rewriting::RECORD_BYTES;
 
 /// The default of [`Limits::commands_max`], which bounds the memory of commands. A host stops reading requests before it is reached.

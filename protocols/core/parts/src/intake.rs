@@ -6,7 +6,7 @@ use qlab_kernel::limits::BATCH_BYTES_MAX;
 use qlab_kernel::{Batch, Effects, Protocol, Refusal, Request, Ticket};
 
 use crate::WaitingReads;
-use crate::internal::LogMemory;
+use crate::copies::LogMemory;
 
 /// Writes that have arrived and are not in the log yet.
 #[derive(Debug, Default)]

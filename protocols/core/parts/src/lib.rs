@@ -24,33 +24,43 @@
 //! | [`steps`], [`outbox`] | messages that carry steps about many keys |
 //! | [`alarms`] | timers of operations in progress |
 //! | [`votes`] | voting on answers, for clients of Byzantine replicas |
-//! | `internal` | for the built-in stores: prefetching, copies, operations by round, windows in bytes |
+//! | [`rounds`] | operations in progress, by round |
+//! | [`bulk_window`], [`stream_window`] | windows in bytes, for data that shares a link with requests |
+//! | [`slow_link`] | the slowest link that waits and back-offs allow for |
+//! | [`copies`] | copies of keys, values and entries that do not keep a received frame in memory |
+//! | [`prefetch`] | steps in groups, whose cache misses overlap |
+//! | [`hash_maps`] | maps and sets with a fast hash function |
 
 #![forbid(unsafe_code)]
 
 pub mod alarms;
+pub mod bulk_window;
 pub mod config;
 pub mod coordinator;
+pub mod copies;
 pub mod election;
 pub mod handover;
+pub mod hash_maps;
 pub mod images;
 pub mod incarnation;
 pub mod intake;
-#[doc(hidden)]
-pub mod internal;
 #[cfg(feature = "mutants")]
 mod mutants;
 pub mod outbox;
 pub mod own_sessions;
 mod pace;
+pub mod prefetch;
 pub mod reads;
 pub mod rewriting;
+pub mod rounds;
 pub mod session;
 pub mod shared_table;
 #[cfg(test)]
 mod silent;
+pub mod slow_link;
 pub mod snapshot;
 pub mod steps;
+pub mod stream_window;
 pub mod table;
 pub mod votes;
 pub mod window;

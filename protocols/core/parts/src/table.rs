@@ -8,7 +8,7 @@ use std::hash::BuildHasher;
 
 use hashbrown::{DefaultHashBuilder, HashTable};
 
-use crate::internal::{AHEAD, Group, prefetch};
+use crate::prefetch::{AHEAD, Group, prefetch};
 
 /// Number of hash tables. Each grows without reading an item, so few suffice, and their headers stay in the caches.
 const SHARDS: usize = 64;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, NodeId, Time, mutant};
-use qlab_parts::internal::{AHEAD, Group};
+use qlab_parts::prefetch::{AHEAD, Group};
 use qlab_parts::rewriting::{Items, ItemsBuilder};
 
 use super::feed::Position;

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use qlab_causality::VectorClock;
 use qlab_kernel::Time;
-use qlab_parts::internal::StreamWindow;
+use qlab_parts::stream_window::StreamWindow;
 
 use super::Config;
 use super::feed::Position;

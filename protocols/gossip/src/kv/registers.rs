@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::hash::Hasher;
 
 use qlab_kernel::{NodeId, mutant};
-use qlab_parts::internal::{AHEAD, Group, ShortKey, keep, prefetch, prefetch_value};
+use qlab_parts::copies::{ShortKey, keep};
+use qlab_parts::prefetch::{AHEAD, Group, prefetch, prefetch_value};
 use qlab_parts::{Keyed, Table};
 use siphasher::sip::SipHasher13;
 

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use qlab_kernel::fields::{OptionalValue, ShortList};
 use qlab_kernel::{Outcome, wire};
-use qlab_parts::internal::{keep, prefetch, prefetch_value};
+use qlab_parts::copies::keep;
+use qlab_parts::prefetch::{prefetch, prefetch_value};
 
 use super::change::CHANGE_COMMANDS_MAX;
 use crate::Ballot;

@@ -23,7 +23,7 @@ use qlab_kernel::knob::Knob;
 use qlab_kernel::path::Fate;
 use qlab_kernel::{Effects, Index, NodeId, Time};
 use qlab_parts::Snapshot;
-use qlab_parts::internal::BulkWindow;
+use qlab_parts::bulk_window::BulkWindow;
 
 use super::message::Message;
 use super::stream::Stream;

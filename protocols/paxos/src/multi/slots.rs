@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use qlab_kernel::{Batch, Index, Lsn};
-use qlab_parts::internal::LogMemory;
+use qlab_parts::copies::LogMemory;
 
 use super::message::Run;
 use crate::Ballot;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, Lsn, NodeId, NodeSet, Time, mutant};
-use qlab_parts::internal::ShortKey;
+use qlab_parts::copies::ShortKey;
 use qlab_parts::own_sessions::Client;
 
 use super::Abd;

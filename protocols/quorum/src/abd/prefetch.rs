@@ -1,6 +1,6 @@
 //! Prefetches the memory that the next steps need.
 
-use qlab_parts::internal::{prefetch, prefetch_value};
+use qlab_parts::prefetch::{prefetch, prefetch_value};
 
 use super::operation::Phase;
 use super::{Abd, Step};

@@ -4,11 +4,12 @@
 use std::collections::VecDeque;
 
 use qlab_kernel::{Effects, Lsn, Seat, mutant};
+use qlab_parts::copies::Scratch;
+use qlab_parts::rounds::Rounds;
 
 use super::record::{Record, item_bytes};
 use super::registers::Registers;
 use super::{Abd, Config};
-use qlab_parts::internal::{Rounds, Scratch};
 use qlab_parts::rewriting::Rewriting;
 use qlab_parts::{Alarms, Incarnation, Outbox, OwnSessions};
 

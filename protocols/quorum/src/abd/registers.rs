@@ -1,7 +1,8 @@
 //! The registers of a replica.
 
 use qlab_kernel::{Lsn, mutant};
-use qlab_parts::internal::{ShortKey, keep, prefetch_value};
+use qlab_parts::copies::{ShortKey, keep};
+use qlab_parts::prefetch::prefetch_value;
 use qlab_parts::{Keyed, Table};
 
 use super::tag::{Tag, Version};

@@ -1,7 +1,7 @@
 //! Reads of a large value that share an operation: see point 9.
 
 use bytes::Bytes;
-use qlab_parts::internal::HashMap;
+use qlab_parts::hash_maps::HashMap;
 use qlab_parts::own_sessions::Client;
 
 /// The reads that have no operation of their own. No map is iterated, except to count.

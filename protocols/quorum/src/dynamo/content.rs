@@ -7,7 +7,8 @@ use bytes::Bytes;
 use qlab_causality::{HybridTime, Siblings};
 use qlab_kernel::fields::OptionalValue;
 use qlab_kernel::wire;
-use qlab_parts::internal::{keep, prefetch};
+use qlab_parts::copies::keep;
+use qlab_parts::prefetch::prefetch;
 
 /// A value or a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@
 use std::hash::Hasher;
 
 use qlab_kernel::{NodeId, Reader, Sink, Wire, WireError};
-use qlab_parts::internal::prefetch;
+use qlab_parts::prefetch::prefetch;
 use siphasher::sip128::{Hasher128, SipHasher13};
 
 use super::content::{State, is_tombstone};

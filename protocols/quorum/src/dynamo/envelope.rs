@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use qlab_kernel::Wire;
-use qlab_parts::internal::Scratch;
+use qlab_parts::copies::Scratch;
 
 use super::content::{Content, State};
 

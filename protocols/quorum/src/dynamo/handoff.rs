@@ -17,7 +17,9 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use qlab_kernel::path::Path;
 use qlab_kernel::{Effects, NodeId, Time, mutant};
-use qlab_parts::internal::{BulkWindow, HashSet, ShortKey};
+use qlab_parts::bulk_window::BulkWindow;
+use qlab_parts::copies::ShortKey;
+use qlab_parts::hash_maps::HashSet;
 use qlab_parts::steps::Step as _;
 
 use super::Dynamo;

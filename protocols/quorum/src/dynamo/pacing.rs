@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use qlab_kernel::Time;
 use qlab_kernel::path::Path;
-use qlab_parts::internal::StreamWindow;
+use qlab_parts::stream_window::StreamWindow;
 
 /// How often full windows are looked at. An acknowledgement of the transport does not wake the core.
 const CHECKS_PER_INTERVAL: u32 = 50;

@@ -3,8 +3,9 @@
 use qlab_kernel::knob::Knob;
 use qlab_kernel::path::Fate;
 use qlab_kernel::{Effects, NodeSet, Time};
-use qlab_parts::internal::{AHEAD, ShortKey};
+use qlab_parts::copies::ShortKey;
 use qlab_parts::own_sessions::Client;
+use qlab_parts::prefetch::AHEAD;
 
 use super::Dynamo;
 use super::content::{State, is_tombstone};

@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use bytes::Bytes;
 use qlab_kernel::{Effects, Lsn, NodeSet, Seat, Time, WallTime};
+use qlab_parts::copies::Scratch;
+use qlab_parts::hash_maps::HashSet;
+use qlab_parts::rounds::Rounds;
 
 use super::content::is_tombstone;
 use super::handoff::Hints;
@@ -12,7 +15,6 @@ use super::record::{Forgotten, Record, item_bytes};
 use super::ring::Ring;
 use super::store::Store;
 use super::{Config, Counts, Dynamo};
-use qlab_parts::internal::{HashSet, Rounds, Scratch};
 use qlab_parts::rewriting::Rewriting;
 use qlab_parts::{Alarms, Incarnation, Outbox, OwnSessions};
 

@@ -1,7 +1,8 @@
 //! The keys and states that a replica holds, and the Merkle trees of its ranges.
 
 use qlab_kernel::{Lsn, NodeId, NodeSet, Time};
-use qlab_parts::internal::{Group, ShortKey};
+use qlab_parts::copies::ShortKey;
+use qlab_parts::prefetch::Group;
 use qlab_parts::{Keyed, Table};
 
 use super::content::{State, values_bytes};

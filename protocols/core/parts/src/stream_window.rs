@@ -3,7 +3,7 @@
 //! A store that answers before its peers have a write could take writes faster than its link copies them. The
 //! window is what the peer has acknowledged in a recent period, and a little more. So it grows as in slow start
 //! while a round trip is shorter than the period, and a full link has a queue of about one period. Unlike a
-//! [`BulkWindow`](super::BulkWindow), it may use the whole link. No safety argument depends on its size.
+//! [`BulkWindow`](crate::bulk_window::BulkWindow), it may use the whole link. No safety argument depends on its size.
 
 use std::time::Duration;
 
