@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use qlab_report::Cell;
 use qlab_system::distance::in_flight_bytes;
-use qlab_transport::SOCKET_BUFFER_BYTES;
-use qlab_transport::internal::Tuning;
+use qlab_transport::{SOCKET_BUFFER_BYTES, Tuning};
 
 use crate::common::clock::milliseconds;
 use crate::common::interrupt::Interrupt;

@@ -27,9 +27,9 @@ use qlab_os::model;
 use qlab_products::contact;
 use qlab_products::internal::{Allowance, Care, Guard, let_close};
 use qlab_timed::packed;
-use qlab_transport::internal::{CongestionMeter, Tuning};
 use qlab_transport::{
-    ClientEndpoint, Fingerprint, Identity, LinkControl, Options, ReplicaEntry, Roster, RosterError, Socket,
+    ClientEndpoint, CongestionMeter, Fingerprint, Identity, LinkControl, Options, ReplicaEntry, Roster,
+    RosterError, Socket, Tuning,
 };
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Runtime;

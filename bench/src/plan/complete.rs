@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use qlab_loadgen::arrivals::Load as Offered;
-use qlab_transport::internal::Congestion;
+use qlab_transport::Congestion;
 
 use super::point::REPLICAS_UNSET;
 use super::{Load, Point, Schedule, Sites, Slo};

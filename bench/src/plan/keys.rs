@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use qlab_loadgen::mix::Mix;
 use qlab_report::{Durability, Verdict};
-use qlab_transport::internal::Congestion;
+use qlab_transport::Congestion;
 
 use super::draft::{MEASURE_MIN, ROUNDS_MAX, TURN_MIN, duration};
 use super::groups::GROUPS_MAX;

@@ -13,7 +13,7 @@ use qlab_report::objective::Objective;
 use qlab_report::place::{Place, Step};
 use qlab_report::{Durability, Verdict};
 use qlab_system::{Eventual, OptionsError};
-use qlab_transport::internal::Congestion;
+use qlab_transport::Congestion;
 
 use super::Random;
 use super::scalar::option_value;

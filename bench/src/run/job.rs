@@ -7,7 +7,7 @@ use qlab_loadgen::recorder::Recorder;
 use qlab_report::internal::{MemoryReading, Sample};
 use qlab_report::tail::Course;
 use qlab_report::{Cell, CellKey, LatencyRecord, Slice, Validity, Verdict};
-use qlab_transport::internal::Tuning;
+use qlab_transport::Tuning;
 
 use crate::cluster::Seen;
 use crate::measure::leaders::WrongLeader;

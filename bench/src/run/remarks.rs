@@ -8,8 +8,7 @@ use qlab_report::internal::{Conditions, Extras, Probed, limiting_share};
 use qlab_report::numbers::{bytes, nanoseconds};
 use qlab_report::objective::Objective;
 use qlab_report::{Cell, Durability, Health, Limits, Machine, Reason};
-use qlab_transport::SOCKET_BUFFER_BYTES;
-use qlab_transport::internal::{Congestion, Tuning};
+use qlab_transport::{Congestion, SOCKET_BUFFER_BYTES, Tuning};
 
 use crate::cluster::Seen;
 use crate::common::{machine::machine, processors::FOREIGN_SHARE_MAX};

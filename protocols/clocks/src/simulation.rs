@@ -6,8 +6,9 @@ pub(crate) mod mutants;
 
 use std::time::Duration;
 
-use qlab_engine::internal::{Load, Reach, at_most};
+use qlab_engine::extremes::Reach;
 use qlab_engine::laws::Verdict;
+use qlab_engine::laws::g9_memory::{Load, at_most};
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::{Description, Schedule, Subject, pick};

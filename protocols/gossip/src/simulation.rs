@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_engine::draw::{limits, may_fill};
-use qlab_engine::internal::{Load, Reach, extreme_limits};
+use qlab_engine::extremes::{Reach, extreme_limits};
 use qlab_engine::laws::Verdict;
+use qlab_engine::laws::g9_memory::Load;
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::{Connectivity, Description, Schedule, Subject, pick};

@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_engine::draw::CHUNK_BYTES;
-use qlab_engine::internal::{Load, Reach, at_most, extreme_chunk_bytes};
+use qlab_engine::extremes::{Reach, extreme_chunk_bytes};
 use qlab_engine::laws::Verdict;
+use qlab_engine::laws::g9_memory::{Load, at_most};
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::{Connectivity, Description, Schedule, Subject, pick};

@@ -8,8 +8,9 @@ mod scenario;
 use std::time::Duration;
 
 use qlab_engine::draw::CHUNK_BYTES;
-use qlab_engine::internal::{Load, Reach, at_most, check_requests, extreme_chunk_bytes};
+use qlab_engine::extremes::{Reach, extreme_chunk_bytes};
 use qlab_engine::laws::Verdict;
+use qlab_engine::laws::g9_memory::{Load, at_most, check_requests};
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::scenario::Scenarios;

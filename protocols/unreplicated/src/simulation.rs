@@ -6,7 +6,8 @@ mod mutants;
 use std::time::Duration;
 
 use qlab_engine::draw::CHUNK_BYTES;
-use qlab_engine::internal::{Load, Reach, at_most, extreme_chunk_bytes};
+use qlab_engine::extremes::{Reach, extreme_chunk_bytes};
+use qlab_engine::laws::g9_memory::{Load, at_most};
 use qlab_engine::laws::{NoLaws, Verdict};
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;

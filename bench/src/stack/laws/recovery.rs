@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use qlab_os::model::Work;
 use qlab_report::numbers::count;
-use qlab_transport::internal::Congestion;
+use qlab_transport::Congestion;
 
 use super::responses::Responses;
 use super::siblings;

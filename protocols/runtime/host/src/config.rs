@@ -7,8 +7,7 @@ use std::time::Duration;
 use qlab_journal::SEGMENT_BYTES_DEFAULT;
 use qlab_kernel::limits::SESSIONS_MAX;
 use qlab_kernel::{NodeId, NodeSet, Seat};
-use qlab_transport::Fingerprint;
-use qlab_transport::internal::Tuning;
+use qlab_transport::{Fingerprint, Tuning};
 use serde::{Deserialize, Serialize};
 
 use crate::clock::Oscillator;

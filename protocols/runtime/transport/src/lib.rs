@@ -72,14 +72,8 @@ mod udp;
 mod unread;
 mod waiting;
 
-/// For the laboratory only: any release may change these items.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::congestion::{Congestion, CongestionMeter};
-    pub use crate::tuning::Tuning;
-}
-
 pub use client::{ClientEndpoint, ClientEvent, DialError};
+pub use congestion::{Congestion, CongestionMeter};
 #[doc(hidden)]
 pub use connection::Room;
 pub use counters::Counts;
@@ -94,4 +88,4 @@ pub use receipts::UnderWay;
 pub use roster::{ReplicaEntry, Role, Roster, RosterError};
 pub use socket::Socket;
 pub use tls::TlsError;
-pub use tuning::{SOCKET_BUFFER_BYTES, STREAM_WINDOW_BYTES};
+pub use tuning::{SOCKET_BUFFER_BYTES, STREAM_WINDOW_BYTES, Tuning};

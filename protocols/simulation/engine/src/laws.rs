@@ -25,7 +25,7 @@ pub mod fresh_reads;
 pub mod g1_linearizability;
 pub mod g3_exactly_once;
 pub mod g5_chain_hash;
-pub(crate) mod g9_memory;
+pub mod g9_memory;
 pub mod locks;
 
 use qlab_kernel::{Lsn, NodeId, Protocol, Request, SessionId, Time};

@@ -15,7 +15,7 @@
 //! | [`draw`] | random choices, and those that several protocols draw for their configurations |
 //! | [`faults`] | the kinds of faults, by name |
 //! | [`schedule`] | what a seed decides before its world begins, as data |
-//! | `extremes`, `slowness` | rare worlds: large or tiny sizes, and disks and links that stay slow |
+//! | [`extremes`], `slowness` | rare worlds: large or tiny sizes, and disks and links that stay slow |
 //! | `setup` | how a world differs from the usual one |
 //! | [`world`] | virtual time, processes, messages, clients; three phases: faults, lasting faults, healing |
 //! | [`laws`] | the invariants of every system, and the trait for those of a protocol |
@@ -48,7 +48,7 @@ mod connectivity;
 mod description;
 pub mod draw;
 mod event_queue;
-mod extremes;
+pub mod extremes;
 pub mod faults;
 pub mod laws;
 mod lock_clients;
@@ -70,13 +70,6 @@ mod trace;
 mod view_partitions;
 pub mod world;
 pub mod worlds;
-
-/// What only the protocols of this workspace need.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::extremes::{Reach, extreme_chunk_bytes, extreme_limits};
-    pub use crate::laws::g9_memory::{Load, at_most, check_requests};
-}
 
 pub use campaign::{Failure, Summary, attempt, campaign, cut_down};
 pub use connection::KnownPaths;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use qlab_engine::internal::at_most;
+use qlab_engine::laws::g9_memory::at_most;
 use qlab_engine::laws::{Verdict, broken};
 use qlab_kernel::command::{FOUND, STORED};
 use qlab_kernel::{BatchBuilder, Command, NodeId, NodeSet, Outcome, ReplyBody, Request, SessionId};
