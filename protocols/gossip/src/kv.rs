@@ -64,7 +64,6 @@ mod exchange;
 mod feed;
 mod journal;
 pub mod message;
-#[doc(hidden)]
 pub mod objects;
 mod peer;
 mod pulls;

@@ -19,7 +19,6 @@ pub trait Stored: Wire + Clone + Debug + Eq {
     fn copied(&self) -> Self;
 
     /// Becomes such a copy of `other`.
-    #[doc(hidden)]
     fn copy_from(&mut self, other: &Self) {
         if self != other {
             *self = other.copied();
@@ -27,7 +26,6 @@ pub trait Stored: Wire + Clone + Debug + Eq {
     }
 
     /// Prefetches what a group of values point to.
-    #[doc(hidden)]
     fn prefetch(_values: &[&Self]) {}
 }
 

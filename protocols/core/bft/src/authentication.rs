@@ -37,7 +37,6 @@ impl Work {
 }
 
 /// The keys of one replica at work.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Authenticator {
     me: NodeId,
@@ -46,28 +45,32 @@ pub struct Authenticator {
     work: Work,
 }
 
-#[doc(hidden)]
 impl Authenticator {
+    /// The counters that results show, in the order of [`counters`](Self::counters).
     pub const COUNTERS: [Counter; 3] = [
         Counter { name: "signatures", meaning: "signatures made" },
         Counter { name: "verifications", meaning: "signatures verified, alone or in batches" },
         Counter { name: "proofs", meaning: "proofs of clients that were checked one by one" },
     ];
 
+    /// The authenticator of replica `me`. `clients` is how clients prove their requests.
     pub fn new(me: NodeId, keys: &Keyring, clients: Authentication) -> Self {
         Self { me, keys: keys.clone(), clients, work: Work::default() }
     }
 
+    /// Signs as this replica.
     pub fn sign(&self, statement: &Statement) -> Signature {
         self.work.signed.update(|count| count + 1);
         self.keys.sign(self.me, statement)
     }
 
+    /// Verifies the claims as one batch, and returns a verdict for each.
     pub fn verify_all(&self, claims: &[Claim]) -> Vec<bool> {
         self.work.verified.update(|count| count + claims.len() as u64);
         self.keys.verify_all(claims)
     }
 
+    /// Whether all claims are valid.
     pub fn are_valid(&self, claims: &[Claim]) -> bool {
         self.verify_all(claims).into_iter().all(|good| good)
     }
@@ -94,15 +97,18 @@ impl Authenticator {
         request.with_mac(self.me, &self.keys.mac(self.me, request.client(), request.digest())?)
     }
 
+    /// The operations since the start.
     pub const fn work(&self) -> &Work {
         &self.work
     }
 
+    /// The values of [`COUNTERS`](Self::COUNTERS).
     pub fn counters(&self) -> Vec<(&'static str, u64)> {
         let counts = [self.work.signed(), self.work.verified(), self.work.proofs()];
         Self::COUNTERS.iter().map(|counter| counter.name).zip(counts).collect()
     }
 
+    /// Reports the signatures made and verified, as one sum.
     pub fn readings(&self) -> Readings {
         Readings { signatures: Some(self.work.signed() + self.work.verified()), ..Readings::default() }
     }

@@ -30,6 +30,7 @@ pub struct Budget {
 }
 
 impl Budget {
+    /// Each peer begins with an allowance of `base`.
     pub const fn new(base: usize) -> Self {
         Self { base, allowance: base, spent: BTreeMap::new() }
     }
@@ -39,10 +40,12 @@ impl Budget {
         Self::new(PIECES * chunk_bytes)
     }
 
+    /// Whether the peer has any allowance left in this interval.
     pub fn has_room(&self, peer: NodeId) -> bool {
         self.left(peer) > 0
     }
 
+    /// Whether the peer has less than half of its allowance left.
     pub fn is_half_spent(&self, peer: NodeId) -> bool {
         self.left(peer) < self.allowance / 2
     }

@@ -57,6 +57,7 @@ pub struct Censoring<M> {
 }
 
 impl<M> Censoring<M> {
+    /// `relayed` finds the requests that peers relay, so that those are dropped too.
     pub const fn new(relayed: Relayed<M>) -> Self {
         Self { censored: None, relayed }
     }
@@ -101,6 +102,7 @@ pub fn any_digest(chance: &mut Pcg32) -> Digest {
     Digest(std::array::from_fn(|_| chance.random()))
 }
 
+/// The same requests, each with one bit of its proof flipped.
 pub fn with_invalid_proofs(requests: &Requests, chance: &mut Pcg32) -> Requests {
     Requests::new(requests.iter().map(|it| it.with_proof(corrupted(it.proof(), chance))).collect())
 }

@@ -72,6 +72,7 @@ impl<S: BuildHasher> Lately<S> {
 pub struct Opinions(BTreeMap<NodeId, Lately<RandomState>>);
 
 impl Opinions {
+    /// Notes that a peer has stated this opinion of a copy.
     pub fn add(&mut self, now: Time, peer: NodeId, copy: Digest) {
         self.0.entry(peer).or_default().add(now, copy);
     }
@@ -89,6 +90,7 @@ impl Opinions {
             .collect()
     }
 
+    /// Whether no peer has stated an opinion yet.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -51,12 +51,14 @@ struct Ends {
 }
 
 impl<T: AsRef<ClientRequest>> Pool<T> {
+    /// The place of the request with this digest.
     pub fn find(&self, digest: &Digest) -> Option<Place> {
         self.places
             .find(hash(&self.hasher, digest), |place| self[*place].as_ref().digest() == digest)
             .copied()
     }
 
+    /// The item of the request with this digest.
     pub fn get(&self, digest: &Digest) -> Option<&T> {
         self.find(digest).map(|place| &self[place])
     }
@@ -74,6 +76,7 @@ impl<T: AsRef<ClientRequest>> Pool<T> {
         self.enqueue(place);
     }
 
+    /// Removes an item from the pool and from its queue. Panics if the place has none.
     pub fn remove(&mut self, place: Place) -> T {
         self.unqueue(place);
         let Node { item, .. } = self.nodes[place.0 as usize].take().expect("a place has an item");
@@ -117,10 +120,12 @@ impl<T: AsRef<ClientRequest>> Pool<T> {
 }
 
 impl<T> Pool<T> {
+    /// Number of items, queued or not.
     pub fn len(&self) -> usize {
         self.places.len()
     }
 
+    /// Whether there is no item, queued or not.
     pub fn is_empty(&self) -> bool {
         self.places.is_empty()
     }
@@ -135,6 +140,7 @@ impl<T> Pool<T> {
         self.queued_bytes
     }
 
+    /// Whether the item still waits in its client's queue.
     pub fn is_queued(&self, place: Place) -> bool {
         node(&self.nodes, place).neighbours.is_some()
     }

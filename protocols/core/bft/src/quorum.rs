@@ -23,6 +23,7 @@ pub struct Quorum {
 }
 
 impl Quorum {
+    /// The quorums among these 3f + 1 replicas.
     pub const fn of(members: NodeSet) -> Self {
         Self { members }
     }
@@ -53,6 +54,7 @@ impl Quorum {
         self.members.iter().nth(place as usize).expect("a remainder is below the number of members")
     }
 
+    /// Whether the replica is a member.
     pub fn has(self, node: NodeId) -> bool {
         self.members.contains(node)
     }

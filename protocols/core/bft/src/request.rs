@@ -70,7 +70,6 @@ impl ClientRequest {
     }
 
     /// Identifies the request together with its proof. A replica that relays a request can change the proof.
-    #[doc(hidden)]
     pub fn copy_digest(&self) -> Digest {
         let mut hasher = Hasher::new("copy");
         self.digest.encode(&mut hasher);
@@ -79,19 +78,16 @@ impl ClientRequest {
     }
 
     /// The same request with another proof, as a Byzantine replica can make it.
-    #[doc(hidden)]
     pub fn with_proof(&self, proof: Bytes) -> Self {
         Self { proof, ..self.clone() }
     }
 
     /// The MAC for a replica; `None` if the proof is too short.
-    #[doc(hidden)]
     pub fn mac(&self, replica: NodeId) -> Option<&[u8; MAC_BYTES]> {
         self.proof.as_chunks().0.get(usize::from(replica.0))
     }
 
     /// The same request with another MAC for one replica; `None` if the proof is too short.
-    #[doc(hidden)]
     pub fn with_mac(&self, replica: NodeId, mac: &[u8; MAC_BYTES]) -> Option<Self> {
         let mut proof = self.proof.to_vec();
         *proof.as_chunks_mut().0.get_mut(usize::from(replica.0))? = *mac;
@@ -166,7 +162,6 @@ impl Requests {
     }
 
     /// The same, or `None` if they do not fit.
-    #[doc(hidden)]
     pub fn fitting(list: Vec<ClientRequest>) -> Option<Self> {
         fits(&list).then(|| Self::trusted(list))
     }
@@ -191,7 +186,6 @@ impl Requests {
 
     /// The same body, to be kept for peers after its execution. It holds only its encoding, and none of the buffers in which its requests
     /// arrived. So a limit on the [`bytes`](Self::bytes) of such bodies limits their memory.
-    #[doc(hidden)]
     #[must_use]
     pub fn archived(&self) -> Self {
         let Forms { encoding, len, .. } = &*self.forms;
@@ -277,7 +271,6 @@ fn fits(list: &[ClientRequest]) -> bool {
 
 /// The bytes that a host may read for a queue with this content and limit, so that its last request fits too.
 /// An empty queue takes any request.
-#[doc(hidden)]
 #[must_use]
 pub fn room_beside(bytes: usize, bytes_max: usize) -> usize {
     let room = bytes_max.saturating_sub(bytes + qlab_kernel::limits::FRAME_BYTES_MAX);

@@ -27,22 +27,31 @@ const SNAPSHOT_KEPT_INTERVALS: u32 = 20;
 
 /// The proof of a stable checkpoint, and the messages and records with which its protocol transfers the snapshot.
 pub trait Stable: Clone {
+    /// The protocol.
     type Of: Protocol;
 
     /// The last entry in the snapshot.
     fn index(&self) -> Index;
+    /// Asks for the pieces from `have_bytes` on, or only for their hashes.
     fn fetch_message(index: Index, have_bytes: u64, hashes: bool) -> <Self::Of as Protocol>::Message;
+    /// Carries one piece.
     fn piece_message(chunk: Chunk) -> <Self::Of as Protocol>::Message;
+    /// Carries the hashes of the pieces from `offset` on.
     fn hashes_message(index: Index, offset: u64, digests: Vec<Digest>) -> <Self::Of as Protocol>::Message;
+    /// Stores a piece that was received.
     fn piece_record(chunk: Chunk) -> <Self::Of as Protocol>::Record;
 }
 
 /// A complete snapshot. All its pieces but the last are in the journal, from record `first` on.
 #[derive(Debug)]
 pub struct Arrived<S> {
+    /// The reassembled state.
     pub snapshot: Snapshot,
+    /// The checkpoint that it belongs to.
     pub stable: S,
+    /// The piece that the caller must still write.
     pub last_chunk: Chunk,
+    /// The record of the first piece.
     pub first: Lsn,
 }
 
@@ -121,6 +130,7 @@ impl<S: Stable> Incoming<S> {
 
 /// The sender.
 impl<S: Stable> StateTransfer<S> {
+    /// No transfer is in progress. Pieces have `chunk_bytes`, which must be equal on all replicas.
     pub const fn new(seat: Seat, chunk_bytes: usize) -> Self {
         Self {
             seat,
@@ -235,6 +245,7 @@ impl<S: Stable> StateTransfer<S> {
         }
     }
 
+    /// Takes a piece from the source of the current transfer, and ignores any other.
     pub fn add_piece(&mut self, from: NodeId, chunk: Chunk) {
         let Some(incoming) = &mut self.incoming else { return };
         if incoming.source != from || (incoming.stable.index(), Term::ZERO) != (chunk.index, chunk.term) {
@@ -245,6 +256,7 @@ impl<S: Stable> StateTransfer<S> {
         piece.sent = Some(chunk);
     }
 
+    /// Takes the digests that a peer other than the source reports for the pieces from `offset` on.
     pub fn add_hashes(&mut self, from: NodeId, index: Index, offset: u64, digests: &[Digest]) {
         let is_asked =
             |incoming: &&mut Incoming<S>| incoming.stable.index() == index && incoming.source != from;

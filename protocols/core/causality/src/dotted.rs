@@ -123,7 +123,6 @@ impl<V> Siblings<V> {
     }
 
     /// The writes that were replaced before they arrived, and that the context does not cover yet.
-    #[doc(hidden)]
     #[must_use]
     pub fn ahead(&self) -> &[Dot] {
         &self.ahead
@@ -162,7 +161,6 @@ impl<V> Siblings<V> {
     }
 
     /// The delta of the write that has made this state, whose client had `seen` this.
-    #[doc(hidden)]
     #[must_use]
     pub fn delta(&self, dot: Dot, seen: &Context) -> Self
     where
@@ -177,14 +175,13 @@ impl<V> Siblings<V> {
         }
     }
 
-    #[doc(hidden)]
+    /// Whether this is a [delta](Self::delta): it has one value, which its context does not cover.
     #[must_use]
     pub fn is_delta(&self) -> bool {
         matches!(self.values[..], [(dot, _)] if !covers(&self.context, dot))
     }
 
     /// Whether the earlier writes of a delta's replica are known here, or are replaced by it.
-    #[doc(hidden)]
     #[must_use]
     pub fn precedes(&self, delta: &Self) -> bool {
         let known = |node| self.context.get(node).max(delta.context.get(node));
@@ -215,7 +212,6 @@ impl<V> Siblings<V> {
     }
 
     /// Whether joining `other` would change nothing.
-    #[doc(hidden)]
     #[must_use]
     pub fn includes(&self, other: &Self) -> bool {
         matches!(other.context.compare(&self.context), Order::Before | Order::Equal)
@@ -225,7 +221,6 @@ impl<V> Siblings<V> {
     }
 
     /// Becomes equal to `other`. Values whose dots both hold stay. `copy` makes each of the others, and may use up a replaced one.
-    #[doc(hidden)]
     pub fn copy_from(&mut self, other: &Self, mut copy: impl FnMut(&V, Option<V>) -> V) {
         let mut replaced = None;
         for at in (0..self.values.len()).rev() {

@@ -126,7 +126,6 @@ impl<P: Protocol> Member<P> {
     }
 
     /// Tells the core what became of its messages to each replica, until the next call or restart.
-    #[doc(hidden)]
     pub fn set_paths(&mut self, paths: &[Path]) {
         self.driver.set_paths(paths);
     }

@@ -128,7 +128,6 @@ impl<P: Protocol> Driver<P> {
     }
 
     /// Tells the core what became of its messages: see [`Effects::set_paths`].
-    #[doc(hidden)]
     pub fn set_paths(&mut self, paths: &[Path]) {
         self.effects.set_paths(paths);
     }

@@ -204,7 +204,6 @@ impl<P: Protocol> Replica<P> {
     }
 
     /// Whether commits wait for the next burst, which is then due at once.
-    #[doc(hidden)]
     pub const fn has_postponed(&self) -> bool {
         !self.postponed.is_empty()
     }

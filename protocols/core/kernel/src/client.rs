@@ -75,7 +75,6 @@ pub fn split_request(frame: Bytes) -> Result<(Request, Bytes), WireError> {
 }
 
 /// The commands of a request frame, without decoding it. Any other frame has none.
-#[doc(hidden)]
 #[must_use]
 pub fn commands_of_request(frame: &[u8]) -> usize {
     let [0 | 1, a, b, c, d, rest @ ..] = frame else { return 0 };

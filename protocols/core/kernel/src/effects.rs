@@ -248,14 +248,12 @@ impl<P: Protocol> Effects<P> {
     }
 
     /// What became of the messages to a peer, as far as the host knew before this burst.
-    #[doc(hidden)]
     #[must_use]
     pub fn path(&self, to: NodeId) -> Path {
         self.paths.get(usize::from(to.0)).copied().unwrap_or(Path::UNKNOWN)
     }
 
     /// Sets the paths to all replicas, by their numbers. They hold until the next call.
-    #[doc(hidden)]
     pub fn set_paths(&mut self, paths: &[Path]) {
         paths.clone_into(&mut self.paths);
     }
@@ -316,7 +314,6 @@ impl<P: Protocol> Effects<P> {
     }
 
     /// The messages that the host has not taken yet.
-    #[doc(hidden)]
     #[must_use]
     pub fn sends(&self) -> &[Outgoing<P::Message>] {
         &self.sends

@@ -85,7 +85,6 @@ impl SessionId {
 
     /// The generation of a session whose client names none. A number below 2²⁴ comes from a counter, and is its own generation. A larger
     /// one was drawn at random, and has no order.
-    #[doc(hidden)]
     #[must_use]
     pub fn counted_generation(self) -> Option<Generation> {
         let number = self.0 & ((1 << Self::NUMBER_BITS) - 1);

@@ -96,7 +96,6 @@ impl Image {
     }
 
     /// Whether one is a clone of the other.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_shared_with(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)

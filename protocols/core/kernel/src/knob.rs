@@ -12,11 +12,14 @@ thread_local! {
 /// The size of a table, or of a piece of work.
 #[derive(Clone, Copy, Debug)]
 pub struct Knob {
+    /// The size in measurements, and in most simulations.
     pub usual: usize,
+    /// A size that simulations reach often.
     pub tiny: usize,
 }
 
 impl Knob {
+    /// The size that applies on this thread.
     #[inline]
     #[must_use]
     pub fn get(self) -> usize {

@@ -40,13 +40,11 @@ pub mod eventual;
 pub mod fields;
 pub mod ids;
 pub mod image;
-#[doc(hidden)]
 pub mod knob;
 pub mod limits;
 pub mod mutants;
 pub mod node_set;
 pub mod outcome;
-#[doc(hidden)]
 pub mod path;
 pub mod protocol;
 pub mod readings;

@@ -21,5 +21,4 @@ pub const SESSION_WINDOW: u64 = 8192;
 /// Sessions that a service remembers, of all clients together. When the table is full, the client with the most sessions loses one.
 pub const SESSIONS_MAX: usize = 4096;
 /// The same for a service with a log that is started with room for more.
-#[doc(hidden)]
 pub const SESSIONS_CEILING: usize = 8192;

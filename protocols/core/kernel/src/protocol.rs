@@ -32,7 +32,6 @@ pub trait Protocol: Sized {
     const EVERY_REPLICA_ANSWERS: bool = false;
     /// Whether no replica's clock is trusted. Then every replica requests the same ticks of the lock service, each by its own clock, and
     /// the protocol must commit only a tick that a correct replica has requested. In other protocols only the leader requests ticks.
-    #[doc(hidden)]
     const EVERY_REPLICA_TICKS: bool = false;
     /// The configuration, which must be equal on all replicas.
     type Config: Clone;
@@ -103,7 +102,6 @@ pub trait Protocol: Sized {
 
     /// Bytes of requests that the replica takes without a refusal, even if the last request begins within them
     /// and has the largest size. A host reads no more in one burst.
-    #[doc(hidden)]
     fn request_room(&self) -> usize {
         usize::MAX
     }
@@ -119,7 +117,6 @@ pub trait Message: Wire + Clone + Debug {
 
     /// Visits each value that it carries, with its bytes. Simulations add up the traffic by the names of
     /// their variants.
-    #[doc(hidden)]
     fn visit_parts(&self, visit: &mut dyn FnMut(&dyn Debug, usize)) {
         visit(self, crate::wire::encoded_len(self));
     }

@@ -73,7 +73,6 @@ impl Sink for BytesMut {
 }
 
 /// The length of a value's encoding, without a copy of its bytes.
-#[doc(hidden)]
 pub fn encoded_len(value: &impl Wire) -> usize {
     struct Length(usize);
 

@@ -264,7 +264,6 @@ impl Keyring {
     }
 
     /// The MAC that `client` makes for replica `me`, who has the same key; `None` if the client is unknown.
-    #[doc(hidden)]
     #[must_use]
     pub fn mac(&self, me: NodeId, client: u16, statement: &Statement) -> Option<[u8; MAC_BYTES]> {
         self.mac_key(me, client).map(|key| mac(key, statement))

@@ -7,7 +7,6 @@ use qlab_kernel::{Index, Reply, ReplyBody, Sequence, SessionId};
 
 /// Answers share a frame up to this size. A client sees none of them before the frame's end, so on a slow link
 /// it would take a long frame for silence.
-#[doc(hidden)]
 pub const SHARED_FRAME_BYTES: usize = 128 << 10;
 /// Bytes of an outcome in an answer.
 const OUTCOME_BYTES: usize = 9;
@@ -24,7 +23,6 @@ pub trait Answers {
     fn room(&mut self, session: SessionId, bytes: usize) -> Option<&mut AnswerBuilder>;
 
     /// The same for an answer that begins with this command, and comes from the state after this entry.
-    #[doc(hidden)]
     fn room_for(
         &mut self,
         (session, _): (SessionId, Sequence),

@@ -95,7 +95,6 @@ impl Application {
     }
 
     /// Makes all replicas request equal ticks, and answer a parked query after the same entry, so that a client can compare their answers.
-    #[doc(hidden)]
     pub fn act_in_unison(&mut self) {
         if let State::Locks(state) = &mut self.0 {
             state.metronome.is_in_unison = true;
@@ -116,7 +115,6 @@ impl Application {
     }
 
     /// See [`Service::repeat_outcomes`].
-    #[doc(hidden)]
     pub fn repeat_outcomes(&self, batch: &Batch, answers: &mut impl Answers) -> bool {
         match &self.0 {
             State::Kv(service) => service.repeat_outcomes(batch, answers),
@@ -160,7 +158,6 @@ impl Application {
     }
 
     /// Asks the processor for the memory that the first few of these queries need.
-    #[doc(hidden)]
     pub fn prefetch<'a>(&self, queries: impl Iterator<Item = &'a Batch>) {
         if let Some(kv) = self.kv() {
             prefetch_group(queries.flat_map(commands), kv);

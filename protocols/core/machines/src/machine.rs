@@ -44,7 +44,6 @@ pub trait Machine: Clone {
     fn query(&self, command: &[u8]) -> Value<'_>;
 
     /// Asks the processor for the memory that the next few commands or queries need.
-    #[doc(hidden)]
     fn prefetch_commands(&self, _commands: &[&[u8]]) {}
 
     /// Takes a snapshot of the state, of at most [`MACHINE_BYTES_MAX`] bytes. State machines that executed the same commands

@@ -131,7 +131,6 @@ impl<M: Machine> Service<M> {
 
     /// Answers those of these writes again that were executed. If a session is unknown, it answers nothing and
     /// returns false.
-    #[doc(hidden)]
     pub fn repeat_outcomes(&self, batch: &Batch, answers: &mut impl Answers) -> bool {
         if !batch.bursts().all(|burst| self.sessions.contains(burst.session)) {
             return false;

@@ -34,7 +34,6 @@ pub struct Alarm {
 
 impl Alarm {
     /// Whether the request was sent only once so far.
-    #[doc(hidden)]
     #[must_use]
     pub const fn is_first(&self) -> bool {
         self.repeats == 0
@@ -60,7 +59,6 @@ impl Alarms {
 
     /// Sets the next alarm of the same round, and returns the peers to ask now: those of the `silent` ones
     /// that need the request again, and the `unasked` ones.
-    #[doc(hidden)]
     pub fn repeat<P: Protocol>(
         &mut self,
         now: Time,

@@ -69,7 +69,6 @@ impl Limits {
     }
 
     /// Bytes at which a record with several items is complete. Simulations rewrite often, and so have many ends of records.
-    #[doc(hidden)]
     #[must_use]
     pub fn record_bytes(&self) -> usize {
         RECORD_BYTES.min(self.rewrite_log_bytes)
@@ -94,13 +93,11 @@ pub trait Coordinator: Protocol {
     fn take_read(&mut self, now: Time, client: Client, key: &[u8], effects: &mut Effects<Self>);
 
     /// Whether a full replica takes this write all the same: it is a retry, or it deletes a key that the replica holds.
-    #[doc(hidden)]
     fn fits_full_store(&self, _write: ClientWrite<'_>) -> bool {
         false
     }
 
     /// The next commands have these keys.
-    #[doc(hidden)]
     fn prefetch_keys<'a>(&self, _keys: impl Iterator<Item = &'a [u8]>) {}
 
     /// Takes a request, or refuses it as busy.

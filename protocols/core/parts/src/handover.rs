@@ -61,7 +61,6 @@ impl Handover {
     }
 
     /// Whether an entry must be repeated without a timeout if it is missing in `answered_round`. It was sent after `sent_round`.
-    #[doc(hidden)]
     #[must_use]
     pub fn hurries(&self, sent_round: u64, answered_round: u64) -> bool {
         let Some(Attempt { round, is_asked: false, .. }) = self.0 else { return false };
@@ -69,7 +68,6 @@ impl Handover {
     }
 
     /// Chooses the successor, if that is still open. Each follower comes with the last round that it has answered.
-    #[doc(hidden)]
     pub fn choose(&mut self, last: Index, mut followers: impl Iterator<Item = (Follower, u64)>) {
         if let Some(Attempt { successor: successor @ None, round: old, .. }) = &mut self.0
             && let Some((follower, _)) = followers.find(|(it, round)| round > old && it.acknowledged == last)

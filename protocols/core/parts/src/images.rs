@@ -25,7 +25,6 @@ const FREED_GROUPS: Knob = Knob { usual: 32, tiny: 1 };
 const FREED_PIECES: Knob = Knob { usual: 4, tiny: 1 };
 
 /// The bytes of log after which a snapshot of this length is due again.
-#[doc(hidden)]
 #[must_use]
 pub fn log_between_images(image_bytes: u64, log_bytes_min: u64) -> u64 {
     let log_bytes_max = log_bytes_min.saturating_mul(LOG_PER_MINIMUM);

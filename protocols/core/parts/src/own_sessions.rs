@@ -146,7 +146,6 @@ impl OwnSessions {
     }
 
     /// Whether this write was admitted before, so that it is not executed again.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_retry(&self, (session, sequence): Client) -> bool {
         self.open.outcome(session, sequence).is_some()

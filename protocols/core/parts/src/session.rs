@@ -199,14 +199,12 @@ impl Sessions {
     }
 
     /// Whether the session is open.
-    #[doc(hidden)]
     #[must_use]
     pub fn contains(&self, id: SessionId) -> bool {
         self.table.get(&id).is_some()
     }
 
     /// The outcome of this command, if its session holds it.
-    #[doc(hidden)]
     #[must_use]
     pub fn outcome(&self, id: SessionId, sequence: Sequence) -> Option<Outcome> {
         let session = self.table.get(&id)?;

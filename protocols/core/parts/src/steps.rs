@@ -15,7 +15,6 @@ pub trait Step: Wire + Clone + Debug {
     fn is_bulk(&self) -> bool;
 
     /// The value whose variant names the step.
-    #[doc(hidden)]
     fn kind(&self) -> &dyn Debug {
         self
     }

@@ -64,7 +64,6 @@ impl<T: Keyed> Table<T> {
 
     /// Prefetches the items of a group of keys, and returns each with the note of its key, so that the caller can prefetch what
     /// they point to. No keys are compared: an item may be missing, or belong to another key.
-    #[doc(hidden)]
     pub fn prefetch<'a, N>(&self, keys: impl Iterator<Item = (&'a [u8], N)>) -> Group<(&T, N)> {
         if self.places() < PREFETCHED_PLACES_MIN {
             return Group::new();
@@ -90,7 +89,6 @@ impl<T: Keyed> Table<T> {
     }
 
     /// Prefetches the item at `place`.
-    #[doc(hidden)]
     pub fn prefetch_place(&self, place: usize) {
         prefetch(&self.pieces[place / PIECE_ITEMS][place % PIECE_ITEMS]);
     }

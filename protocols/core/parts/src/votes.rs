@@ -21,12 +21,9 @@
 //! grow.
 
 mod frames;
-#[doc(hidden)]
 pub mod introduction;
-#[doc(hidden)]
 pub mod responders;
 mod slot;
-#[doc(hidden)]
 pub mod withholding;
 
 use std::collections::VecDeque;

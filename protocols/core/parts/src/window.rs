@@ -68,13 +68,11 @@ impl Window {
     }
 
     /// Notes that a probe or a chunk of a snapshot was sent.
-    #[doc(hidden)]
     pub const fn note_sent(&mut self, now: Time) {
         self.sent_at = now;
     }
 
     /// Whether the leader must wait for the transport before it repeats anything. That counts as progress.
-    #[doc(hidden)]
     pub fn waits_for_transport(&mut self, now: Time, path: Path) -> bool {
         let lacked = self.sent.iter().find(|(sent, _)| sent.index > self.received);
         let sent_at = lacked.map_or(self.sent_at, |(_, at)| *at);
@@ -86,7 +84,6 @@ impl Window {
     }
 
     /// Whether this entry was sent, and the transport is still delivering it.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_under_way(&self, index: Index, path: Path) -> bool {
         self.sent.iter().any(|(sent, at)| sent.index == index && path.fate(*at) == Fate::UnderWay)

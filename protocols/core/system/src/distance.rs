@@ -12,14 +12,12 @@ pub const PATH_BYTES_PER_MS: u128 = 200_000;
 const IN_FLIGHT_BYTES_MAX: u128 = 32 << 20;
 
 /// The bandwidth of a path times its round trip.
-#[doc(hidden)]
 #[must_use]
 pub fn in_flight_bytes(round_trip: Duration) -> u32 {
     (PATH_BYTES_PER_MS * round_trip.as_millis()).min(IN_FLIGHT_BYTES_MAX) as u32
 }
 
 /// The option `window_bytes`, if the round trip needs more than the system's default.
-#[doc(hidden)]
 #[must_use]
 pub fn byte_window(round_trip: Duration, default_bytes: usize) -> Options {
     let bytes = in_flight_bytes(round_trip);

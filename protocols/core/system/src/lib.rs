@@ -42,17 +42,14 @@ pub trait System: Protocol<Config: Configuration> {
     const COUNTERS: &'static [Counter] = &[];
 
     /// The options that [`formulas`](Self::formulas) accounts for. Nothing is expected of a cell that sets any other one.
-    #[doc(hidden)]
     const OPTIONS_IN_FORMULAS: &'static [&'static str] = &[];
 
     /// Its formulas with this configuration.
-    #[doc(hidden)]
     fn formulas(_config: &Self::Config) -> Formulas {
         Self::FORMULAS
     }
 
     /// Whether replicas lead in turn without any fault. Then no role lasts, and clients send each request to all replicas.
-    #[doc(hidden)]
     fn rotates_leader(_config: &Self::Config) -> bool {
         false
     }
@@ -89,7 +86,6 @@ pub trait System: Protocol<Config: Configuration> {
     }
 
     /// The largest value that it stores with so many replicas.
-    #[doc(hidden)]
     fn value_bytes_max(_config: &Self::Config, _replicas: usize) -> usize {
         VALUE_BYTES_MAX
     }

@@ -139,7 +139,6 @@ pub use journal::{
     Journal, MARKED_COMMITS_MAX, SPARE_SEGMENTS_PER_USED, Statistics, ZERO_AHEAD_BYTES,
     ZERO_AHEAD_FRAME_BYTES,
 };
-#[doc(hidden)]
 pub use modelled_disk::ModelledDisk;
 pub use options::{Durability, JournalOptions, SEGMENT_BYTES_DEFAULT, UnknownDurability};
 pub use thread::{Counters, JournalThread, Pressure};

@@ -6,20 +6,15 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `clock` | monotonic, wall and processor time |
-//! | `thread`, `sync` | threads, and how they wait for each other |
-//! | `process` | standard input and output |
-//! | `model` | cores, links and disks in virtual time, with their sockets and processes |
+//! | [`clock`] | monotonic, wall and processor time |
+//! | [`thread`], [`sync`] | threads, and how they wait for each other |
+//! | [`process`] | standard input and output |
+//! | [`model`] | cores, links and disks in virtual time, with their sockets and processes |
 
 #![forbid(unsafe_code)]
 
-#[doc(hidden)]
 pub mod clock;
-#[doc(hidden)]
 pub mod model;
-#[doc(hidden)]
 pub mod process;
-#[doc(hidden)]
 pub mod sync;
-#[doc(hidden)]
 pub mod thread;

@@ -87,7 +87,6 @@ impl ClientEndpoint {
     }
 
     /// Lets the same socket reach a further cluster. That is the next group; the first is group 0.
-    #[doc(hidden)]
     pub fn add_group(&mut self, roster: Roster) {
         self.rosters.push(roster);
     }
@@ -117,14 +116,12 @@ impl ClientEndpoint {
     }
 
     /// Asks the replica for an acknowledgement. Returns what [`heard`](Self::heard) does.
-    #[doc(hidden)]
     pub fn ping(&mut self, link: LinkId) -> Option<(u64, Duration)> {
         self.network.get(link)?.quic.ping();
         self.heard(link)
     }
 
     /// The datagrams that the replica has sent on this connection, and the round-trip time.
-    #[doc(hidden)]
     pub fn heard(&mut self, link: LinkId) -> Option<(u64, Duration)> {
         self.network.heard(link)
     }
@@ -183,7 +180,6 @@ impl ClientEndpoint {
     }
 
     /// The socket, if it is that of a model.
-    #[doc(hidden)]
     pub const fn port(&self) -> Option<&Port> {
         if let Device::Modelled(port) = self.network.device() { Some(port) } else { None }
     }

@@ -191,13 +191,11 @@ impl Endpoint {
 
     /// Limits what each call of [`receive`](Self::receive) takes from clients. The other frames stay with QUIC. Those of
     /// peers still arrive.
-    #[doc(hidden)]
     pub const fn limit_clients(&mut self, room: Room) {
         self.client_room = room;
     }
 
     /// Reads nothing from a client for whom more than these bytes wait.
-    #[doc(hidden)]
     pub const fn limit_answers(&mut self, bytes: usize) {
         self.answer_bytes_max = bytes;
     }
@@ -232,13 +230,11 @@ impl Endpoint {
     }
 
     /// Bytes in the queue of a client's connection.
-    #[doc(hidden)]
     pub fn queued_bytes(&mut self, client: LinkId) -> usize {
         self.network.queued_bytes(client)
     }
 
     /// What was flushed to a replica and is not acknowledged; `None` without a connection.
-    #[doc(hidden)]
     pub fn under_way(&mut self, to: NodeId) -> Option<UnderWay> {
         self.network.under_way(*self.peers.get(&to)?)
     }
@@ -292,7 +288,6 @@ impl Endpoint {
     }
 
     /// The time in which a connection had a full congestion window, since the endpoint started.
-    #[doc(hidden)]
     #[must_use]
     pub fn congested_ns(&self) -> u64 {
         self.network.meter.total_ns()

@@ -74,7 +74,6 @@ mod waiting;
 
 pub use client::{ClientEndpoint, ClientEvent, DialError};
 pub use congestion::{Congestion, CongestionMeter};
-#[doc(hidden)]
 pub use connection::Room;
 pub use counters::Counts;
 pub use endpoint::{Arrival, Endpoint, Options, StartError};
@@ -83,7 +82,6 @@ pub use link::{LinkControl, LinkRule};
 pub use network::LinkId;
 pub use queue::{Dropped, FrameSink};
 pub use quic::Reference;
-#[doc(hidden)]
 pub use receipts::UnderWay;
 pub use roster::{ReplicaEntry, Role, Roster, RosterError};
 pub use socket::Socket;

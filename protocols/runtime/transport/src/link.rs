@@ -107,13 +107,11 @@ impl LinkControl {
     }
 
     /// Lets the port of each other address choose its distance: with n distances, port p has the one at p mod n.
-    #[doc(hidden)]
     pub fn set_distances_by_port(&self, distances: Vec<Duration>) {
         self.change(|rules| rules.distances_by_port = distances);
     }
 
     /// Lets everything sent share this bandwidth, in place of the rule's for each address.
-    #[doc(hidden)]
     pub fn share_bandwidth(&self, bytes_per_second: u64) {
         self.change(|rules| rules.shared_bytes_per_second = Some(bytes_per_second));
     }

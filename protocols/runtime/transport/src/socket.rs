@@ -50,20 +50,17 @@ impl Socket {
     }
 
     /// Sets the congestion controller and the windows of its connections.
-    #[doc(hidden)]
     pub const fn tune(&mut self, tuning: Tuning) {
         self.tuning = tuning;
     }
 
     /// It goes on counting when an endpoint has taken the socket.
-    #[doc(hidden)]
     #[must_use]
     pub fn congestion_meter(&self) -> CongestionMeter {
         self.meter.clone()
     }
 
     /// Makes the other side of each connection send no larger datagrams. QUIC needs 1,200 bytes, which a lower limit becomes.
-    #[doc(hidden)]
     pub fn limit_datagrams(&mut self, bytes: u16) {
         self.datagram_bytes_max = bytes.clamp(INITIAL_MTU_BYTES, JUMBO_MTU_BYTES);
     }

@@ -122,7 +122,6 @@ pub(crate) fn schedule_of_variant<S: Subject>(
 }
 
 /// The schedule of a seed that also draws the configuration. Rarely it has many replicas or large values.
-#[doc(hidden)]
 pub fn schedule_of_any_size<S: Subject>(
     seed: u64,
     choice: Choice,

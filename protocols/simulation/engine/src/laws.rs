@@ -76,7 +76,6 @@ pub trait Laws<P: Protocol> {
     fn after_burst(&mut self, burst: &ObservedBurst<'_, P>) -> Verdict;
 
     /// The next burst takes this message.
-    #[doc(hidden)]
     fn received(&mut self, _from: NodeId, _message: &P::Message) {}
 
     /// A process's disk holds every record up to `durable`.

@@ -177,7 +177,6 @@ impl Schedule {
     }
 
     /// Adds partitions by view. An operation costs up to a hundred messages, so worlds are shorter and have fewer operations.
-    #[doc(hidden)]
     pub fn adapt_to_byzantine_agreement(&mut self) {
         self.halve_durations();
         self.partition_by_view();

@@ -53,7 +53,6 @@ pub trait Subject: System + 'static {
     const VARIANTS: &'static [Variant<Self>] = &[];
 
     /// The extremes of its rare worlds.
-    #[doc(hidden)]
     const REACH: Reach = Reach::NONE;
 
     /// Seeded bugs that its laws must find.
@@ -65,23 +64,19 @@ pub trait Subject: System + 'static {
     fn config(chance: &mut Pcg32, nodes: usize) -> Self::Config;
 
     /// Moves limits and windows of a drawn configuration to the ends of their ranges. All worlds with large values do this.
-    #[doc(hidden)]
     fn make_extreme(_config: &mut Self::Config, _value_bytes: usize, _chance: &mut Pcg32) {}
 
     /// Whether a record can exceed 100 KiB although values are small. The simulated journals then take all that real ones do.
-    #[doc(hidden)]
     fn has_long_records(_config: &Self::Config) -> bool {
         false
     }
 
     /// Compares what a correct replica holds with its limits, after each burst.
-    #[doc(hidden)]
     fn check_memory(_core: &Self, _load: &Load) -> Verdict {
         Ok(())
     }
 
     /// What stands for the applied entries in a protocol without a log. A replica may take longer to catch up while it grows.
-    #[doc(hidden)]
     fn committed(_core: &Self) -> u64 {
         0
     }
@@ -109,7 +104,6 @@ pub trait Subject: System + 'static {
     }
 
     /// Whether a replica has voted against the leader that it still names.
-    #[doc(hidden)]
     fn has_left_leader(_core: &Self) -> bool {
         false
     }
@@ -129,7 +123,6 @@ pub trait Subject: System + 'static {
     fn act(_core: &mut Self, _now: Time, _chance: &mut Pcg32) {}
 
     /// Replaces commands of a client's request by ones that only this system has. Its own laws judge them.
-    #[doc(hidden)]
     fn adapt_request(request: Request) -> Request {
         request
     }

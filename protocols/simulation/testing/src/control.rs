@@ -12,7 +12,9 @@ pub struct Control<S: Subject> {
     pub without_defect: fn() -> Setup<S>,
     /// Number of replicas with the defect, and without it.
     pub nodes: [usize; 2],
+    /// The faults of the worlds, as for `qlab sim --faults`.
     pub faults: &'static str,
+    /// Number of worlds, from seed 0 on.
     pub seeds: u64,
     /// Numbers of the laws of which at least one must be broken in some world.
     pub laws: &'static [&'static str],
@@ -27,6 +29,7 @@ impl<S: Subject> Control<S> {
         Some(violation.law.split(' ').next().expect("a law begins with its number").to_owned())
     }
 
+    /// Checks that the defect breaks one of the laws in some world, and that no world breaks a law without it.
     pub fn check(&self) {
         let seeds = (0..self.seeds).into_par_iter();
         let broken =

@@ -11,11 +11,7 @@
 
 #![forbid(unsafe_code)]
 
-#[doc(hidden)]
 pub mod control;
-#[doc(hidden)]
 pub mod scenarios;
-#[doc(hidden)]
 pub mod seeds;
-#[doc(hidden)]
 pub mod swarm;

@@ -50,6 +50,7 @@ pub fn swarm<S: Subject>(seeds: Range<u64>) -> Summary {
     swarm_of::<S>(seeds, Setup::default)
 }
 
+/// A [`swarm`] with another setup than the usual one.
 pub fn swarm_of<S: Subject>(seeds: Range<u64>, setup: impl Fn() -> Setup<S> + Sync) -> Summary {
     let world = |seed| attempt(&schedule::<S>(seed, Choice::Swarm), &setup());
     let summary = campaign(seeds, &world, &|_| ());
@@ -129,18 +130,21 @@ pub fn expect_without_leader<S: Subject>(summary: &Summary) {
     expect_operations::<S>(summary, 20_000);
 }
 
+/// Checks that none of these worlds breaks a law.
 pub fn expect_no_violation<S: Subject>(worlds: &[Schedule]) {
     for world in worlds {
         assert_eq!(attempt::<S>(world, &Setup::default()).violation, None, "seed {}", world.seed);
     }
 }
 
+/// Checks that each of these notable events has happened.
 pub fn expect_events<S: Subject>(summary: &Summary, events: &[&str]) {
     for event in events {
         assert!(summary.marks.count(event) > 0, "{}: event {event:?} never happened", S::NAME);
     }
 }
 
+/// Checks that each fault has taken effect, apart from the named ones and changes of the voters.
 pub fn expect_faults_except<S: Subject>(without_effect: &[&str], summary: &Summary) {
     for (fault, times) in summary.tally.iter() {
         assert!(
@@ -151,6 +155,7 @@ pub fn expect_faults_except<S: Subject>(without_effect: &[&str], summary: &Summa
     }
 }
 
+/// Checks that clients have ended more than so many operations.
 pub fn expect_operations<S: Subject>(summary: &Summary, more_than: u64) {
     let operations = summary.operations;
     assert!(operations > more_than, "{}: only {operations} operations completed", S::NAME);

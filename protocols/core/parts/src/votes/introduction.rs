@@ -12,12 +12,14 @@ const KIND: u8 = 4;
 pub struct Introduction(pub SessionId);
 
 impl Introduction {
+    /// The frame that a client sends.
     pub fn frame(self) -> [u8; 9] {
         let mut frame = [KIND; 9];
         frame[1..].copy_from_slice(&self.0.0.to_le_bytes());
         frame
     }
 
+    /// Decodes a frame; `None` if it is of another kind.
     #[inline]
     pub fn of_frame(frame: &[u8]) -> Option<Self> {
         let session = frame.strip_prefix(&[KIND])?.try_into().ok()?;

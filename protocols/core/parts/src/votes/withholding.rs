@@ -15,16 +15,19 @@ pub const KEPT_BYTES_MAX: usize = 4 << 20;
 /// A client's wish for one connection. Its frame is one byte, which is no kind of [request](qlab_kernel::client).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
+    /// Keep the latest answers, and send none.
     Withhold = 2,
     /// Send the kept answers, and all further ones. A new connection begins so.
     Send = 3,
 }
 
 impl Delivery {
+    /// The frame that a client sends.
     pub const fn frame(self) -> [u8; 1] {
         [self as u8]
     }
 
+    /// Decodes a frame; `None` if it is of another kind.
     #[inline]
     pub fn of_frame(frame: &[u8]) -> Option<Self> {
         [Self::Withhold, Self::Send].into_iter().find(|delivery| delivery.frame() == frame)
@@ -39,6 +42,7 @@ pub struct Withheld {
 }
 
 impl Withheld {
+    /// Keeps a frame, and drops the frames that are too old or exceed [`KEPT_BYTES_MAX`].
     pub fn push(&mut self, now: Time, frame: Bytes) {
         self.bytes += frame.len();
         self.frames.push_back((now, frame));

@@ -16,6 +16,7 @@ pub const ANSWERS: &str = "answers";
 /// Sums over all processes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Census {
+    /// Events that the scheduler has processed.
     pub events: u64,
     /// Steps of threads that had waited.
     pub wake_ups: u64,
@@ -31,8 +32,9 @@ pub struct Census {
     pub elections: u64,
     /// The commands that waited at a replica when it reported its status.
     pub reported_backlog: u64,
-    /// Commands that clients sent for the first time, and again.
+    /// Commands that clients sent for the first time.
     pub commands: u64,
+    /// Commands that clients sent again.
     pub retries: u64,
     /// Operations that were answered without an error.
     pub answers: u64,
@@ -47,7 +49,9 @@ pub struct Census {
 /// The census at a time of the monotonic clock.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sample {
+    /// The time of the reading.
     pub at_ns: u64,
+    /// The sums since the model began.
     pub census: Census,
 }
 
@@ -63,11 +67,14 @@ pub struct Period {
 /// The messages of one kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
+    /// Their number.
     pub messages: u64,
+    /// Their encoded length together, without the transport's headers.
     pub bytes: u64,
 }
 
 impl Census {
+    /// The sums since the model began. The caller must run in a model.
     pub fn now() -> Self {
         with(|model| model.census)
     }

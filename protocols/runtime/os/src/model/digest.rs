@@ -21,6 +21,7 @@ impl Digest {
         self.0 = (self.0.rotate_left(23) ^ value).wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     }
 
+    /// The digest of the values so far.
     pub const fn value(self) -> u64 {
         self.0
     }

@@ -12,16 +12,21 @@ use super::Reference;
 /// The resources of a cluster. Seats that name the same one share it.
 #[derive(Clone, Debug, Default)]
 pub struct Hardware {
+    /// How the processor time of a step is found.
     pub steps: Steps,
     /// The speed of each core.
     pub core_speeds: Vec<f64>,
     /// These cores become faster as far as their threads need it, so they limit nothing.
     pub elastic_cores: Range<usize>,
+    /// One for each machine.
     pub links: Vec<Link>,
+    /// The disks that seats name.
     pub disks: Vec<Disk>,
+    /// The places at which processes can run.
     pub seats: Vec<Seat>,
     /// If the last seat is spread over n sites: the time that a bit takes between each site and each seat. Its port p is at site p mod n.
     pub site_delays_ns: Vec<Vec<u64>>,
+    /// The processor time of system calls.
     pub costs: Costs,
 }
 
@@ -48,7 +53,9 @@ pub struct Seat {
     pub cores: Range<usize>,
     /// Datagrams between seats with the same link do not use it.
     pub link: usize,
+    /// The disk of its journal.
     pub disk: usize,
+    /// The address of its sockets.
     pub address: IpAddr,
     /// The time that a bit takes to each seat.
     pub delays_ns: Vec<u64>,
@@ -65,6 +72,7 @@ pub struct Link {
     pub mtu: u32,
 }
 
+/// The times and limits of a disk.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Disk {
     /// What it takes a thread on an idle machine to write one block and sync it.
@@ -75,19 +83,23 @@ pub struct Disk {
     pub waking_ns: u64,
     /// May be infinite.
     pub syncs_per_s: f64,
+    /// The bandwidth of writes.
     pub bytes_per_s: f64,
     /// Whether transfers and flushes wait for each other, as in one device. Otherwise the two limits are quotas.
     pub is_serial: bool,
 }
 
 impl Disk {
+    /// The idle time after which a disk must wake.
     pub const REST_NS: u64 = 1_000_000;
 }
 
 /// Processor time of a system call, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Cost {
+    /// For each call.
     pub call_ns: f64,
+    /// For each byte that the call moves.
     pub byte_ns: f64,
     /// See [`Costs::warming_ns`].
     pub refill_ns: u64,

@@ -31,6 +31,7 @@ const BOOKKEEPING_BYTES: usize = 768;
 pub struct Datagrams {
     /// The destination for their sender, and the source for their receiver.
     pub remote: SocketAddr,
+    /// The datagrams, one after the other.
     pub contents: Vec<u8>,
     /// The size of each. The last one may be shorter.
     pub segment_bytes: usize,
@@ -128,6 +129,7 @@ impl Port {
         })
     }
 
+    /// The address that it is bound to.
     pub const fn address(&self) -> SocketAddr {
         self.0
     }

@@ -9,6 +9,7 @@ use super::{Model, Thread, with};
 
 /// A process to start.
 pub struct Launch {
+    /// Its place in [`Hardware::seats`](super::Hardware::seats).
     pub seat: usize,
     /// Its main thread.
     pub main: Box<dyn FnOnce() + Send>,
@@ -40,6 +41,7 @@ impl ProcessState {
 }
 
 impl Process {
+    /// Starts the main thread. Dropping the result kills the process.
     pub fn start(Launch { seat, main, on_line, on_end }: Launch) -> Self {
         let main = move || match catch_unwind(AssertUnwindSafe(main)) {
             Err(panic) if panic.is::<Killed>() => {}

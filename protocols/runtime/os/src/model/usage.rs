@@ -17,23 +17,30 @@ pub struct Usage {
 /// The use of the resources of a seat. Of those that seats share, it counts the use by all.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct SeatUsage {
+    /// The processor time of its main thread.
     pub main_thread: f64,
+    /// The processor time of its other threads.
     pub other_threads: f64,
     /// The mean of its cores.
     pub cores: f64,
+    /// The use of its disk's bandwidth.
     pub disk_bandwidth: f64,
+    /// The use of its disk's limit on syncs.
     pub disk_syncs: f64,
     /// Waiting for the disk.
     pub syncing: f64,
     /// Its own syncs in a nanosecond.
     pub syncs_per_ns: f64,
+    /// The use of its link for sending.
     pub link_out: f64,
+    /// The use of its link for receiving.
     pub link_in: f64,
     /// The busiest of the flows that it sends.
     pub flow: f64,
 }
 
 impl Usage {
+    /// The use since the model began. The caller must run in a model.
     pub fn now() -> Self {
         with(|model| {
             (0..model.cores.len()).for_each(|core| model.account(core));

@@ -121,7 +121,6 @@ impl Matrix {
     }
 
     /// The same, but tries the `likely` seeds before the others of their range. Returns the seeds that found the bug.
-    #[doc(hidden)]
     pub fn search_from<P: Subject>(&mut self, mutant: &Mutant<P>, likely: &[u64]) -> Vec<u64> {
         mutants::activate(Some(mutant.name));
         let kills = mutant.run(self.is_thorough, likely);

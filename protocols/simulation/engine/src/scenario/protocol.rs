@@ -22,7 +22,6 @@ pub trait ScenarioProtocol: Subject {
     fn records(given: &GivenLog) -> Result<Vec<Self::Record>, String>;
 
     /// Turns off what saves messages that the scenarios of a release may name.
-    #[doc(hidden)]
     fn start_scripted(&mut self) {}
 
     /// The state of a replica.
