@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use qlab_kernel::fields::Key;
-use qlab_kernel::{NodeId, mutant, wire};
+use qlab_kernel::{NodeId, Wire, mutant, wire};
 use qlab_parts::steps::{self, Steps};
 
 use crate::Ballot;
@@ -128,8 +128,8 @@ impl<V: Stored> steps::Step for KeyedStep<V> {
         ITEM_BYTES + self.key.len() + self.step.value().map_or(0, V::size_bytes)
     }
 
-    fn kind(&self) -> &dyn std::fmt::Debug {
-        &self.step
+    fn kind(&self) -> &'static str {
+        self.step.kind_name()
     }
 
     // Values can be long, and small messages should not wait behind them.

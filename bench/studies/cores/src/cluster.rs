@@ -191,7 +191,7 @@ impl<S: System> Cluster for Typed<S> {
         }
         for (from, to, frame) in &self.in_flight {
             let message = S::Message::decode_all(frame.clone()).expect("a replica has encoded it");
-            message.visit_parts(&mut |part, _| step.messages.push(Sent::between(*from, *to, part)));
+            message.visit_parts(&mut |kind, _| step.messages.push(Sent::between(*from, *to, kind)));
         }
         step
     }

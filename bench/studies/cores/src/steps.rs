@@ -1,7 +1,5 @@
 //! What happens in one step of a cluster, for diagrams.
 
-use std::fmt::Debug;
-
 use qlab_kernel::NodeId;
 
 /// Who sends or receives.
@@ -34,9 +32,7 @@ pub struct Step {
 }
 
 impl Sent {
-    /// The kind is the variant of the enum.
-    pub(crate) fn between(from: NodeId, to: NodeId, message: &dyn Debug) -> Self {
-        let kind = format!("{message:?}").chars().take_while(char::is_ascii_alphanumeric).collect();
-        Self { from: Party::Replica(from), to: Party::Replica(to), kind }
+    pub(crate) fn between(from: NodeId, to: NodeId, kind: &str) -> Self {
+        Self { from: Party::Replica(from), to: Party::Replica(to), kind: kind.to_owned() }
     }
 }

@@ -38,6 +38,9 @@ macro_rules! wire {
             fn decode(reader: &mut $crate::Reader) -> Result<Self, $crate::WireError> {
                 Ok(Self { $($field: $crate::wire!(@decode reader $(, $encoding)?)),* })
             }
+            fn kind_name(&self) -> &'static str {
+                stringify!($name)
+            }
         }
     };
     (enum $name:ident $(<$generic:ident>)? { $(
@@ -65,6 +68,11 @@ macro_rules! wire {
                         value: number.into(),
                     }),
                 })
+            }
+            fn kind_name(&self) -> &'static str {
+                match self {
+                    $(Self::$variant { .. } => stringify!($variant),)*
+                }
             }
         }
     };
@@ -270,6 +278,15 @@ mod tests {
                 prop_assert_eq!(message.to_bytes(), bytes);
             }
         }
+    }
+
+    #[test]
+    fn a_kind_is_the_name_of_the_variant_or_of_the_struct() {
+        let place = Place { node: NodeId(0), indices: Vec::new() };
+        assert_eq!(place.kind_name(), "Place");
+        let write = Message::Write { key: Bytes::new(), value: None, places: Vec::new() };
+        let kinds = [Message::Stop, Message::At(place), write].map(|message| message.kind_name());
+        assert_eq!(kinds, ["Stop", "At", "Write"]);
     }
 
     #[test]

@@ -115,10 +115,9 @@ pub trait Message: Wire + Clone + Debug {
     /// The lane that the message is sent on.
     fn lane(&self) -> Lane;
 
-    /// Visits each value that it carries, with its bytes. Simulations add up the traffic by the names of
-    /// their variants.
-    fn visit_parts(&self, visit: &mut dyn FnMut(&dyn Debug, usize)) {
-        visit(self, crate::wire::encoded_len(self));
+    /// Visits the [kind](Wire::kind_name) and the bytes of each value that it carries. Simulations add up the traffic by kind.
+    fn visit_parts(&self, visit: &mut dyn FnMut(&'static str, usize)) {
+        visit(self.kind_name(), crate::wire::encoded_len(self));
     }
 }
 

@@ -109,6 +109,12 @@ pub trait Wire: Sized {
         reader.finish()?;
         Ok(value)
     }
+
+    /// The name under which simulations and diagrams show a message. [`wire!`](crate::wire!) supplies the name of the
+    /// variant, or of the struct.
+    fn kind_name(&self) -> &'static str {
+        "Message"
+    }
 }
 
 /// Decodes values from the front of shared bytes. Byte strings that it returns share the same memory.

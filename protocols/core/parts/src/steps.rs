@@ -14,9 +14,9 @@ pub trait Step: Wire + Clone + Debug {
     /// delay messages of small steps.
     fn is_bulk(&self) -> bool;
 
-    /// The value whose variant names the step.
-    fn kind(&self) -> &dyn Debug {
-        self
+    /// The name under which simulations and diagrams show the step.
+    fn kind(&self) -> &'static str {
+        self.kind_name()
     }
 }
 
@@ -35,7 +35,7 @@ impl<S: Step> qlab_kernel::Message for Steps<S> {
         if self.steps.iter().any(Step::is_bulk) { Lane::Bulk } else { Lane::Control }
     }
 
-    fn visit_parts(&self, visit: &mut dyn FnMut(&dyn Debug, usize)) {
+    fn visit_parts(&self, visit: &mut dyn FnMut(&'static str, usize)) {
         for step in &self.steps {
             visit(step.kind(), encoded_len(step));
         }

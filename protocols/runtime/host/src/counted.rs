@@ -1,7 +1,5 @@
 //! Reports the work and the traffic of a replica to a model that counts them.
 
-use std::fmt::{self, Debug, Write};
-
 use bytes::Bytes;
 use qlab_driver::News;
 use qlab_kernel::{Event, Message, Request};
@@ -11,14 +9,10 @@ use qlab_os::model::{Work, census, count};
 #[cold]
 pub(crate) fn sent(message: &impl Message) {
     count(Work::Messages(1));
-    message.visit_parts(&mut sent_part);
-}
-
-fn sent_part(part: &dyn Debug, bytes: usize) {
-    let mut kind = VariantName::default();
-    let _ = write!(kind, "{part:?}");
-    count(Work::Operations(1));
-    census::report_message(&kind.0, bytes);
+    message.visit_parts(&mut |kind, bytes| {
+        count(Work::Operations(1));
+        census::report_message(kind, bytes);
+    });
 }
 
 /// A message of a peer.
@@ -63,16 +57,5 @@ pub(crate) fn served(news: &News<'_>) {
         News::Replied | News::Refused | News::Restored => count(Work::Operations(1)),
         News::Event(Event::Elected(_)) => census::report(|census| census.elections += 1),
         News::Event(_) => {}
-    }
-}
-
-/// A derived `Debug` first writes the name of the variant. This takes that piece, and ends the formatting.
-#[derive(Default)]
-struct VariantName(String);
-
-impl Write for VariantName {
-    fn write_str(&mut self, piece: &str) -> fmt::Result {
-        piece.clone_into(&mut self.0);
-        Err(fmt::Error)
     }
 }
