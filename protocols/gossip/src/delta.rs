@@ -8,7 +8,7 @@ use crate::Actor;
 use crate::key::Key;
 
 /// Memory that an entry takes besides its key and value, in bytes: roughly the nodes of two trees.
-pub const ENTRY_OVERHEAD_BYTES: usize = 128;
+pub(crate) const ENTRY_OVERHEAD_BYTES: usize = 128;
 
 /// The newest value of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +64,7 @@ pub struct Delta {
 }
 
 /// Bytes of a delta without entries.
-pub const DELTA_HEADER_BYTES: usize = 6 + 3 * 8 + 4;
+pub(crate) const DELTA_HEADER_BYTES: usize = 6 + 3 * 8 + 4;
 
 impl Wire for Delta {
     fn encode(&self, sink: &mut impl Sink) {

@@ -21,7 +21,7 @@ pub struct Summary {
 }
 
 /// Bytes of a summary on the wire.
-pub const SUMMARY_BYTES: usize = 30;
+pub(crate) const SUMMARY_BYTES: usize = 30;
 
 impl Summary {
     /// The summary of a writer of which nothing is known.
@@ -33,19 +33,19 @@ impl Summary {
     /// Whether a node with `theirs` may lack a deletion whose tombstone is collected here. It must then receive the writer's
     /// entries again from the beginning.
     #[must_use]
-    pub const fn requires_restart_of(&self, theirs: &Self) -> bool {
+    pub(crate) const fn requires_restart_of(&self, theirs: &Self) -> bool {
         self.collected > theirs.collected && self.collected > theirs.version
     }
 
     /// Whether a node with this summary has updates for a node with `theirs`.
     #[must_use]
-    pub fn has_updates_for(&self, theirs: &Self) -> bool {
+    pub(crate) fn has_updates_for(&self, theirs: &Self) -> bool {
         self.collected > theirs.collected || (self.version > theirs.version && self.may_continue(theirs))
     }
 
     /// Whether both summaries cover the same versions but different entries. Each node then amends the other.
     #[must_use]
-    pub fn differs_from(&self, theirs: &Self) -> bool {
+    pub(crate) fn differs_from(&self, theirs: &Self) -> bool {
         let same = (self.collected, self.version) == (theirs.collected, theirs.version);
         mutant!("gossip: nodes with equal versions do not compare their entries", same = false);
         same && self.fingerprint != theirs.fingerprint

@@ -91,7 +91,7 @@ impl Membership {
     }
 
     /// The health of every node whose state has changed since the start.
-    pub fn healths(&self) -> impl Iterator<Item = (NodeId, Health)> {
+    pub(crate) fn healths(&self) -> impl Iterator<Item = (NodeId, Health)> {
         self.states.iter().map(|(node, state)| (*node, state.health))
     }
 

@@ -28,7 +28,7 @@ use crate::delta::{DELTA_HEADER_BYTES, Delta, Entry};
 use writer_entries::WriterEntries;
 
 /// Maximum number of writers whose entries a node stores. Every life of every node is a writer.
-pub const WRITERS_MAX: usize = 1 << 16;
+pub(crate) const WRITERS_MAX: usize = 1 << 16;
 /// The entries of all writers, in bounded memory.
 #[derive(Debug)]
 pub struct Store {
@@ -118,7 +118,7 @@ impl Store {
 
     /// The writers in the digest of which its sender knows more or different entries, each with this node's summary.
     #[must_use]
-    pub fn wanted_from(&self, digest: &Digest) -> Vec<Summary> {
+    pub(crate) fn wanted_from(&self, digest: &Digest) -> Vec<Summary> {
         let pairs = digest.summaries.iter().map(|theirs| (theirs, self.summary(theirs.origin)));
         let is_useful =
             |(theirs, ours): &(&Summary, Summary)| theirs.has_updates_for(ours) || theirs.differs_from(ours);

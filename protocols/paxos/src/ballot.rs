@@ -22,7 +22,7 @@ impl Ballot {
     /// Higher than every ballot. A value known to be chosen is stored as if accepted in this ballot, because no other value can replace it.
     pub const CHOSEN: Self = Self { round: Term(u64::MAX), node: NodeId(u16::MAX), incarnation: u32::MAX };
     /// The highest valid round. No cluster reaches it, and arithmetic on valid rounds cannot overflow.
-    pub const ROUND_MAX: u64 = 1 << 62;
+    pub(crate) const ROUND_MAX: u64 = 1 << 62;
 
     /// The ballot of `node` in the round after this one.
     #[must_use]
@@ -32,13 +32,13 @@ impl Ballot {
 
     /// The same ballot with the given incarnation of its proposer.
     #[must_use]
-    pub const fn of_incarnation(self, incarnation: u32) -> Self {
+    pub(crate) const fn of_incarnation(self, incarnation: u32) -> Self {
         Self { incarnation, ..self }
     }
 
     /// Whether the ballot's round is valid for a proposal.
     #[must_use]
-    pub fn is_proposable(self) -> bool {
+    pub(crate) fn is_proposable(self) -> bool {
         (1..=Self::ROUND_MAX).contains(&self.round.0)
     }
 }

@@ -252,7 +252,7 @@ impl MultiPaxos {
 
     /// The last slot that holds a value; `base` if none does.
     #[must_use]
-    pub fn last_slot(&self) -> Index {
+    pub(crate) fn last_slot(&self) -> Index {
         self.slots.last()
     }
 

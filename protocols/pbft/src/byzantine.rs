@@ -150,7 +150,7 @@ impl Byzantine<Pbft> for Alternating {
 }
 
 /// Looks up a behaviour by its name in a scenario.
-pub fn behaviour_by_name(name: &str, forger: Forger) -> Option<Behaviour> {
+pub(crate) fn behaviour_by_name(name: &str, forger: Forger) -> Option<Behaviour> {
     Some(match name {
         "equivocates" => Box::new(Equivocating::new(forger)),
         "votes-for-all" => Box::new(VotingForAll::new(forger)),

@@ -16,7 +16,7 @@ pub(crate) use certificate::claim;
 pub use certificate::{NewView, Prepared, Proposal, StableCheckpoint, ViewChange};
 
 /// Largest valid sequence number and view. No cluster runs long enough to reach either.
-pub const NUMBERS_MAX: u64 = 1 << 40;
+pub(crate) const NUMBERS_MAX: u64 = 1 << 40;
 
 /// Maximum number of entries in one message of a view change. This limit for decoding is far above any valid window.
 pub(crate) const ENTRIES_MAX: usize = 1 << 14;

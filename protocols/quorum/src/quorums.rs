@@ -32,7 +32,7 @@ impl Quorums {
     }
 
     /// Checks that each quorum has 1 to `replicas` members.
-    pub fn check_sizes(self, replicas: usize) -> Result<(), ConfigError> {
+    pub(crate) fn check_sizes(self, replicas: usize) -> Result<(), ConfigError> {
         in_range("quorum_read", self.read, 1..=replicas)?;
         in_range("quorum_write", self.write, 1..=replicas)
     }
@@ -44,7 +44,7 @@ impl Quorums {
     }
 
     /// Checks the sizes, and that every read quorum shares a replica with every write quorum.
-    pub fn check_meeting(self, replicas: usize) -> Result<(), ConfigError> {
+    pub(crate) fn check_meeting(self, replicas: usize) -> Result<(), ConfigError> {
         self.check_sizes(replicas)?;
         let Self { read, write } = self;
         require(self.meet(replicas), || {

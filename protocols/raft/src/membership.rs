@@ -30,7 +30,7 @@ impl Membership {
 
     /// Whether `node` counts in a quorum.
     #[must_use]
-    pub fn has_voter(&self, node: NodeId) -> bool {
+    pub(crate) fn has_voter(&self, node: NodeId) -> bool {
         self.voters.union(self.outgoing).contains(node)
     }
 

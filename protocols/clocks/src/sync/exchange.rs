@@ -82,7 +82,7 @@ impl Exchange {
 impl Sample {
     /// The same bound at a later reading of the oscillator.
     #[must_use]
-    pub fn interval_at(&self, now: Time, rate: Rate) -> Interval {
+    pub(crate) fn interval_at(&self, now: Time, rate: Rate) -> Interval {
         rate.advance(self.interval, now.since(self.at))
     }
 }

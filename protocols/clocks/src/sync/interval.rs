@@ -54,7 +54,7 @@ impl Interval {
     /// Whether an event at this time certainly happened after one at `other`, on any hosts. If two events may have happened in
     /// either order, neither is definitely after the other.
     #[must_use]
-    pub const fn definitely_after(self, other: Self) -> bool {
+    pub(crate) const fn definitely_after(self, other: Self) -> bool {
         difference_ns(self.earliest_ns, other.latest_ns) > 0
     }
 

@@ -8,7 +8,7 @@ use super::interval::difference_ns;
 use super::rate::scaled;
 
 /// The fastest slew: the served clock runs at most 500 parts per million faster or slower than the estimated true time.
-pub const SLEW_PPB_MAX: i64 = 500_000;
+pub(crate) const SLEW_PPB_MAX: i64 = 500_000;
 
 /// Maps the oscillator's readings to the common scale by a continuous function of straight lines, each slightly faster or slower
 /// than the one before.
@@ -49,7 +49,7 @@ impl ServedClock {
     }
 
     /// Slews the clock to `target_ns`, so that the offset disappears within `duration`, or as fast as the limit allows.
-    pub fn steer(&mut self, now: Time, target_ns: u64, drift_ppb: i64, duration: Duration) {
+    pub(crate) fn steer(&mut self, now: Time, target_ns: u64, drift_ppb: i64, duration: Duration) {
         let reading_ns = self.read(now);
         let ahead_ns = difference_ns(target_ns, reading_ns);
         let gentle_ppb = i128::from(ahead_ns) * 1_000_000_000 / (duration.as_nanos() as i128).max(1);

@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 use crate::varint;
 
 /// Maximum number of processes, which are numbered from 0: as many as [`NodeId`] can distinguish.
-pub const PROCESSES_MAX: usize = 1 << 16;
+pub(crate) const PROCESSES_MAX: usize = 1 << 16;
 
 /// Largest count that is accepted from a peer. A process that continues from there has as many ticks left again before counts
 /// reach 2⁶³. A peer can therefore not exhaust another process's counts, and the sign of a difference shows which count is

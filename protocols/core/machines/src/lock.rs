@@ -155,7 +155,7 @@ impl Locks {
 
     /// Whether any lease depends on time. Ticks are needed only then.
     #[must_use]
-    pub fn needs_time(&self) -> bool {
+    pub(crate) fn needs_time(&self) -> bool {
         !self.owners.is_empty()
     }
 

@@ -53,7 +53,7 @@ impl Alarms {
     }
 
     /// Sets the next alarm of the same round.
-    pub fn set_again(&mut self, now: Time, alarm: Alarm) {
+    pub(crate) fn set_again(&mut self, now: Time, alarm: Alarm) {
         self.set_after(now, alarm.round, alarm.repeats + 1);
     }
 

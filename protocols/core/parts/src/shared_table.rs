@@ -72,7 +72,7 @@ impl<K: Ord + Copy, V> SharedTable<K, V> {
 
     /// Returns an entry with the time of its last use, and does not count as a use.
     #[must_use]
-    pub fn get_with_use(&self, key: &K) -> Option<(u64, &V)> {
+    pub(crate) fn get_with_use(&self, key: &K) -> Option<(u64, &V)> {
         self.entries.get(key).map(|entry| (entry.used, &entry.value))
     }
 
@@ -158,7 +158,7 @@ impl<K: Ord + Copy, V> SharedTable<K, V> {
 
     /// The maximum total weight of the entries.
     #[must_use]
-    pub const fn weight_max(&self) -> usize {
+    pub(crate) const fn weight_max(&self) -> usize {
         self.weight_max
     }
 
@@ -170,7 +170,7 @@ impl<K: Ord + Copy, V> SharedTable<K, V> {
     }
 
     /// Sets the number of uses of a copy.
-    pub const fn restore_uses(&mut self, uses: u64) {
+    pub(crate) const fn restore_uses(&mut self, uses: u64) {
         self.uses = uses;
     }
 

@@ -41,7 +41,7 @@ use qlab_kernel::{Burst, NodeId, NodeSet, Refusal, Request, Sequence, SessionId}
 
 /// Sessions whose answers are voted on: two for each that a service can remember, because reads have their own. With
 /// more, the session that was begun first is removed; its commands must be requested again.
-pub const VOTED_SESSIONS_MAX: usize = 4 * SESSIONS_MAX;
+pub(crate) const VOTED_SESSIONS_MAX: usize = 4 * SESSIONS_MAX;
 const VOTED_SESSIONS_KNOB: Knob = Knob { usual: VOTED_SESSIONS_MAX, tiny: 4 };
 
 /// The votes on the answers to one client.

@@ -68,7 +68,7 @@ impl DotContext {
 
     /// The dot that follows the highest dot of `actor` in the set.
     #[must_use]
-    pub fn next_dot(&self, actor: Actor) -> Dot {
+    pub(crate) fn next_dot(&self, actor: Actor) -> Dot {
         let last = self.ranges.get(&actor).and_then(|ranges| ranges.last()).map_or(0, |range| range.last);
         // No actor reaches 2^64 events, but a peer may send any counter.
         Dot { actor, counter: last.saturating_add(1) }

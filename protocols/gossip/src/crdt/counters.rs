@@ -72,7 +72,7 @@ impl PnCounter {
 
     /// The delta that subtracts `by`.
     #[must_use]
-    pub fn decrement(&self, actor: Actor, by: u64) -> Self {
+    pub(crate) fn decrement(&self, actor: Actor, by: u64) -> Self {
         Self { increments: GCounter::default(), decrements: self.decrements.increment(actor, by) }
     }
 

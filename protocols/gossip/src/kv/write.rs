@@ -22,7 +22,7 @@ pub struct Write {
 impl Write {
     /// Whether this write wins against another of the same key. The replicas' numbers order equal timestamps.
     #[must_use]
-    pub fn wins_against(&self, other: &Self) -> bool {
+    pub(crate) fn wins_against(&self, other: &Self) -> bool {
         (self.written_at, self.origin) > (other.written_at, other.origin)
     }
 

@@ -11,7 +11,7 @@ use crate::Ballot;
 
 /// Maximum number of commands in one change. Further ones wait for the next change. The state of a register contains the outcomes of
 /// the last change of each replica.
-pub const CHANGE_COMMANDS_MAX: usize = 128;
+pub(crate) const CHANGE_COMMANDS_MAX: usize = 128;
 
 impl State {
     /// The outcomes of a change, if it is part of this state and the last one of its replica.

@@ -29,7 +29,7 @@ pub struct Span {
 /// Maximum number of runs or spans in one message.
 pub const RUNS_MAX: usize = 2048;
 /// The largest valid index, and so the maximum number of slots that one message can cover. No cluster reaches it.
-pub const SLOTS_MAX: u64 = 1 << 40;
+pub(crate) const SLOTS_MAX: u64 = 1 << 40;
 
 /// A message between replicas.
 ///

@@ -52,7 +52,7 @@ impl Equivocating {
 
     /// Sends the alternative proposal to the replicas in `receivers`.
     #[must_use]
-    pub fn with_alternative_for(forger: Forger, receivers: NodeSet) -> Self {
+    pub(crate) fn with_alternative_for(forger: Forger, receivers: NodeSet) -> Self {
         Self { fixed_receivers: Some(receivers), ..Self::new(forger) }
     }
 

@@ -20,7 +20,7 @@ impl Tag {
     /// Lower than the tag of every value: the key was never written.
     pub const ZERO: Self = Self { timestamp: 0, writer: NodeId(0), incarnation: 0 };
     /// The highest valid timestamp. No cluster lives long enough to reach it, and arithmetic on it cannot overflow.
-    pub const TIMESTAMP_MAX: u64 = 1 << 62;
+    pub(crate) const TIMESTAMP_MAX: u64 = 1 << 62;
 
     /// The tag with the next timestamp, for this writer and incarnation.
     #[must_use]

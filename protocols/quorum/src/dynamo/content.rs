@@ -114,7 +114,7 @@ pub(crate) fn state_bytes(state: &State) -> usize {
 
 /// Whether the key is deleted: the state holds tombstones, and no values.
 #[must_use]
-pub fn is_tombstone(state: &State) -> bool {
+pub(crate) fn is_tombstone(state: &State) -> bool {
     state.values().len() > 0 && state.values().all(Content::is_deletion)
 }
 

@@ -51,7 +51,7 @@ impl Wire for Digest {
 }
 
 /// Number of children of an inner node.
-pub const CHILDREN: usize = 16;
+pub(crate) const CHILDREN: usize = 16;
 /// Levels below the root. The nodes of the last level are buckets.
 pub const LEVELS: u8 = 3;
 

@@ -12,7 +12,7 @@ use super::digest::{CHILDREN, Digest};
 pub type Message = Steps<Step>;
 
 /// Maximum number of keys in a `Bucket` step.
-pub const BUCKET_KEYS_MAX: usize = 1024;
+pub(crate) const BUCKET_KEYS_MAX: usize = 1024;
 
 /// A request, an answer or a report. `round` identifies the request and is unique per sender, across restarts; an answer repeats it.
 #[derive(Clone, Debug, PartialEq, Eq)]

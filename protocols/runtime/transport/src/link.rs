@@ -18,7 +18,7 @@ use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 
 /// Maximum number of bytes in transit on the emulated links of one socket. Further datagrams are lost, as in a router.
-pub const LINK_BYTES_MAX: usize = 16 << 20;
+pub(crate) const LINK_BYTES_MAX: usize = 16 << 20;
 
 /// The properties of an emulated link in one direction. The default has no effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]

@@ -7,7 +7,7 @@ use qlab_kernel::{NodeId, NodeSet};
 use crate::Fingerprint;
 
 /// Maximum length of a cluster's name in bytes.
-pub const CLUSTER_BYTES_MAX: usize = 64;
+pub(crate) const CLUSTER_BYTES_MAX: usize = 64;
 
 /// Why a roster is not valid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -121,7 +121,7 @@ impl Fault {
 
     /// Whether it happens at scheduled moments. The others are properties of the whole fault phase.
     #[must_use]
-    pub const fn is_injected(self) -> bool {
+    pub(crate) const fn is_injected(self) -> bool {
         !matches!(
             self,
             Self::Loss | Self::Duplicate | Self::Replay | Self::Reorder | Self::Delay | Self::ClockDrift

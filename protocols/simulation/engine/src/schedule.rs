@@ -161,7 +161,7 @@ impl Schedule {
     }
 
     /// Halves the length of the fault phase and of every fault.
-    pub fn halve_durations(&mut self) {
+    pub(crate) fn halve_durations(&mut self) {
         self.fault_phase /= 2;
         for injection in &mut self.injections {
             (injection.at.0, injection.duration) = (injection.at.0 / 2, injection.duration / 2);
@@ -169,7 +169,7 @@ impl Schedule {
     }
 
     /// Replaces the scheduled partitions by partitions by view, in two of three worlds that have partitions.
-    pub fn partition_by_view(&mut self) {
+    pub(crate) fn partition_by_view(&mut self) {
         if self.faults.contains(Fault::Partition) && !self.seed.is_multiple_of(3) {
             self.conditions.partitions_by_view = true;
             self.injections.retain(|injection| injection.fault != Fault::Partition);
@@ -232,7 +232,7 @@ impl Traffic {
     /// Largest number of commands that one client has in flight. The number of keys grows with it, so that no more commands
     /// contend for each key. Otherwise the history could not be checked in reasonable time.
     #[must_use]
-    pub const fn commands_in_flight(&self) -> usize {
+    pub(crate) const fn commands_in_flight(&self) -> usize {
         self.in_flight * self.commands_max
     }
 }

@@ -139,7 +139,7 @@ impl Lock {
 
     /// The state of an owner's claim on this lock, if it has one.
     #[must_use]
-    pub fn claim_state(&self, owner: OwnerId) -> Option<ClaimState> {
+    pub(crate) fn claim_state(&self, owner: OwnerId) -> Option<ClaimState> {
         if let Some(grant) = self.holders.iter().find(|grant| grant.owner == owner) {
             return Some(ClaimState::Holds(self.mode, grant.token));
         }

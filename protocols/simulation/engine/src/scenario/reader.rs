@@ -8,11 +8,11 @@ use qlab_kernel::NodeId;
 use super::command::{Action, Answered, Command, Crash, Expectation, GivenLog, Links, Shown};
 
 /// Largest number of replicas in a scenario.
-pub const NODES_MAX: usize = 15;
+pub(crate) const NODES_MAX: usize = 15;
 /// Largest number of entries in a given log.
-pub const GIVEN_ENTRIES_MAX: usize = 100;
+pub(crate) const GIVEN_ENTRIES_MAX: usize = 100;
 /// Highest term in a given log.
-pub const GIVEN_TERM_MAX: u64 = 1_000_000;
+pub(crate) const GIVEN_TERM_MAX: u64 = 1_000_000;
 /// Longest time by which one command advances a clock.
 pub const WAIT_MAX: Duration = Duration::from_secs(3600);
 
