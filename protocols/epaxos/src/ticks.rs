@@ -23,9 +23,10 @@
 //! these instances. So it repeats their questions to a peer at that peer's first message. To the peer, this equals any other retry.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use qlab_kernel::path::Fate;
 use qlab_kernel::{NodeId, NodeSet, Time};
+use qlab_parts::Resend;
 
 use crate::attempt::Stage;
 use crate::config::WINDOW_INSTANCES_MAX;
@@ -58,7 +59,7 @@ fn ballot_back_off(ballot: Ballot) -> u64 {
 #[derive(Debug)]
 pub(crate) struct Asked {
     first: Time,
-    again: BTreeMap<NodeId, Time>,
+    again: BTreeMap<NodeId, Resend>,
 }
 
 impl Asked {
@@ -67,13 +68,14 @@ impl Asked {
     }
 
     /// Those of the silent peers that are asked again now. A peer that lags ignores questions, so one that has
-    /// arrived is repeated too.
+    /// arrived is repeated too. The caller has counted the wait in ticks, which do not pass while the disk stalls.
     pub(crate) fn repeat(&mut self, now: Time, silent: NodeSet, effects: &Effects) -> NodeSet {
         let mut peers = NodeSet::EMPTY;
         for peer in silent.iter() {
-            let asked_at = self.again.get(&peer).copied().unwrap_or(self.first);
-            if matches!(effects.path(peer).fate(asked_at), Fate::Arrived | Fate::Lost) {
-                self.again.insert(peer, now);
+            let mut resend = self.again.get(&peer).copied().unwrap_or(Resend::new(self.first));
+            if resend.is_due(now, effects.path(peer), Duration::ZERO) {
+                resend.note_repeated(now);
+                self.again.insert(peer, resend);
                 peers.insert(peer);
             }
         }

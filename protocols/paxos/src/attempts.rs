@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use qlab_kernel::{NodeId, NodeSet, Time};
+use qlab_parts::Resend;
 use qlab_parts::hash_maps::HashMap;
 use qlab_parts::prefetch::prefetch;
 use smallvec::SmallVec;
@@ -24,10 +25,8 @@ pub(crate) struct Attempt<V, C> {
     pub(crate) rejections: u32,
     /// Set while phase 1 waits for another proposer.
     pub(crate) yields_until: Option<Time>,
-    /// How often a step was repeated for lack of answers.
-    pub(crate) repeats: u32,
-    /// When the question of the phase was last sent.
-    pub(crate) asked_at: Time,
+    /// When the current question was last sent. Repetitions of earlier phases count, too: silent replicas may be busy.
+    pub(crate) resend: Resend,
     /// Round trips since the last decision.
     pub(crate) round_trips: u64,
 }
@@ -60,8 +59,7 @@ impl<V, C> Attempt<V, C> {
             seen: Ballot::ZERO,
             rejections: 0,
             yields_until: None,
-            repeats: 0,
-            asked_at: Time(0),
+            resend: Resend::new(Time(0)),
             round_trips: 0,
         }
     }

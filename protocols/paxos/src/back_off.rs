@@ -12,7 +12,7 @@ const DOUBLINGS_MAX: u32 = 16;
 const BACK_OFF_RETRIES_MAX: u32 = 64;
 /// How often the retry interval of an attempt is doubled, at most. If replicas answer more slowly than questions are repeated,
 /// the repetitions are what keeps them busy, so the interval must be able to grow beyond any delay that load causes.
-const REPEATS_DOUBLED_MAX: u32 = 5;
+pub(crate) const REPEATS_DOUBLED_MAX: u32 = 5;
 /// A rival's attempt is taken to last at most so many times the phase that it has just defeated.
 const LOST_PHASES_MAX: u32 = 4;
 
@@ -28,12 +28,6 @@ pub(crate) fn first_back_off(usual: Duration, attempt_bytes: usize, lost: Durati
 pub(crate) fn back_off_max(first: Duration, retry_interval: Duration, rejections: u32) -> Duration {
     let doubled = first * (1 << (rejections.clamp(1, DOUBLINGS_MAX + 1) - 1));
     doubled.min(retry_interval * BACK_OFF_RETRIES_MAX).max(first)
-}
-
-/// The time until a step is sent again, after `repeats` repetitions in this attempt. Repetitions of earlier phases count, too: silent
-/// replicas may be busy. Only the first repetition in a phase comes after the plain retry interval.
-pub(crate) fn retry_after(retry_interval: Duration, repeats: u32) -> Duration {
-    retry_interval * (1 << repeats.min(REPEATS_DOUBLED_MAX))
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use rand_pcg::Pcg32;
 
 use crate::Ballot;
 use crate::attempts::{Attempts, Phase};
-use crate::back_off::{back_off_max, first_back_off, retry_after};
+use crate::back_off::{REPEATS_DOUBLED_MAX, back_off_max, first_back_off};
 use crate::journal::Journal;
 use crate::message::{KeyedStep, Message, Step};
 use crate::own::OwnReplies;
@@ -169,7 +169,7 @@ impl<V: Stored, C> Instances<V, C> {
         let Some(attempt) = self.attempts.get_mut(place) else { return };
         let mut due = NodeSet::EMPTY;
         for peer in self.seat.peers().iter() {
-            if effects.path(peer).is_resend_due(now, attempt.asked_at, self.retry_interval)
+            if attempt.resend.is_due(now, effects.path(peer), self.retry_interval)
                 && attempt.phase.question(peer).is_some()
             {
                 due.insert(peer);
@@ -178,9 +178,8 @@ impl<V: Stored, C> Instances<V, C> {
         if due.is_empty() {
             return self.attempts.set_alarm(place, now + self.retry_interval);
         }
-        let wait = retry_after(self.retry_interval, attempt.repeats);
-        attempt.repeats += 1;
-        attempt.asked_at = now;
+        let wait = attempt.resend.wait(self.retry_interval, REPEATS_DOUBLED_MAX);
+        attempt.resend.note_repeated(now);
         self.attempts.set_alarm(place, now + wait);
         // Gated, because a repeated message is not urgent.
         self.ask(due, place, Outbox::gated);
@@ -207,7 +206,7 @@ impl<V: Stored, C> Instances<V, C> {
         attempt.rejections += 1;
         let accepted = self.registers.get(place).accepted.as_ref();
         let attempt_bytes = 2 * self.seat.peers().len() * accepted.map_or(0, |it| it.value.size_bytes());
-        let first = first_back_off(self.back_off, attempt_bytes, now.since(attempt.asked_at));
+        let first = first_back_off(self.back_off, attempt_bytes, now.since(attempt.resend.sent_at()));
         let longest = back_off_max(first, self.retry_interval, attempt.rejections);
         let wait = self.chance.random_range(longest / 8..=longest);
         self.attempts.set_alarm(place, now + wait);
@@ -355,7 +354,7 @@ pub(crate) trait RegisterProtocol:
         let (me, question) = (instances.seat.me, phase.question(instances.seat.me));
         attempt.phase = phase;
         attempt.round_trips += 1;
-        attempt.asked_at = now;
+        attempt.resend.note_next(now);
         instances.attempts.set_alarm(place, now + instances.retry_interval);
         instances.ask(instances.seat.peers(), place, send);
         if let Some(question) = question {

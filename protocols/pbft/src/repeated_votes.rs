@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use qlab_kernel::{Effects, NodeId, NodeSet, Time};
+use qlab_parts::Resend;
 
 use crate::Pbft;
 use crate::message::Message;
@@ -23,13 +24,7 @@ pub(crate) struct Repetition {
     /// The peers whose last statuses say that they are between views.
     between_views: NodeSet,
     /// A restarted replica has none.
-    sent: BTreeMap<NodeId, Sent>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Sent {
-    at: Time,
-    doublings: u32,
+    sent: BTreeMap<NodeId, Resend>,
 }
 
 impl Repetition {
@@ -45,7 +40,7 @@ impl Repetition {
 impl Pbft {
     pub(crate) fn send_first_vote(&mut self, now: Time, effects: &mut Effects<Self>) {
         for peer in self.seat.peers().iter() {
-            self.send_vote(peer, Sent { at: now, doublings: 0 }, effects);
+            self.send_vote(peer, Resend::new(now), effects);
         }
     }
 
@@ -56,24 +51,24 @@ impl Pbft {
         }
         let is_lone = 1 + self.views.repetition.between_views.len() < self.quorum.weak();
         for peer in self.seat.peers().iter() {
-            let Some(Sent { at, doublings }) =
-                self.views.repetition.sent.get(&peer).copied().filter(|_| is_lone)
-            else {
+            let Some(mut resend) = self.views.repetition.sent.get(&peer).copied().filter(|_| is_lone) else {
                 if self.is_clear(now, peer, effects) {
-                    self.send_vote(peer, Sent { at: now, doublings: 0 }, effects);
+                    self.send_vote(peer, Resend::new(now), effects);
                 }
                 continue;
             };
-            if effects.path(peer).is_resend_due(now, at, self.config.status_interval * (1 << doublings)) {
-                self.send_vote(peer, Sent { at: now, doublings: DOUBLINGS_MAX.min(doublings + 1) }, effects);
+            let wait = resend.wait(self.config.status_interval, DOUBLINGS_MAX);
+            if resend.is_due(now, effects.path(peer), wait) {
+                resend.note_repeated(now);
+                self.send_vote(peer, resend, effects);
             }
         }
     }
 
-    fn send_vote(&mut self, to: NodeId, sent: Sent, effects: &mut Effects<Self>) {
+    fn send_vote(&mut self, to: NodeId, resend: Resend, effects: &mut Effects<Self>) {
         let Some(vote) = self.views.votes.get(&self.seat.me) else { return };
         // Gated: the vote states that this replica has left earlier views, and that its certificates are durable.
         effects.send(to, Message::ViewChange(Arc::clone(vote)));
-        self.views.repetition.sent.insert(to, sent);
+        self.views.repetition.sent.insert(to, resend);
     }
 }

@@ -9,8 +9,10 @@ use std::time::Duration;
 
 use qlab_kernel::{Effects, NodeSet, Protocol, Time};
 
+use crate::Resend;
+
 /// Maximum number of times that a wait is doubled.
-const DOUBLED_MAX: usize = 3;
+const DOUBLINGS_MAX: u32 = 3;
 
 /// Timers of operations, by round. Each wait is twice as long as the one before, up to a limit: a replica may be silent because
 /// it is still busy with earlier requests.
@@ -18,7 +20,7 @@ const DOUBLED_MAX: usize = 3;
 pub struct Alarms {
     wait: Duration,
     /// One queue for each length of wait, so that each queue is ordered by time. Alarms of ended rounds may remain in the queues.
-    queues: [VecDeque<Alarm>; DOUBLED_MAX + 1],
+    queues: [VecDeque<Alarm>; DOUBLINGS_MAX as usize + 1],
 }
 
 /// The timer of one round.
@@ -27,16 +29,14 @@ pub struct Alarm {
     at: Time,
     /// The round.
     pub round: u64,
-    /// When the request was last sent, and how often it was repeated.
-    sent_at: Time,
-    repeats: usize,
+    resend: Resend,
 }
 
 impl Alarm {
     /// Whether the request was sent only once so far.
     #[must_use]
     pub const fn is_first(&self) -> bool {
-        self.repeats == 0
+        self.resend.is_first()
     }
 }
 
@@ -49,12 +49,7 @@ impl Alarms {
 
     /// Sets the first alarm of a round.
     pub fn set(&mut self, now: Time, round: u64) {
-        self.set_after(now, round, 0);
-    }
-
-    /// Sets the next alarm of the same round.
-    pub(crate) fn set_again(&mut self, now: Time, alarm: Alarm) {
-        self.set_after(now, alarm.round, alarm.repeats + 1);
+        self.push(round, Resend::new(now));
     }
 
     /// Sets the next alarm of the same round, and returns the peers to ask now: those of the `silent` ones
@@ -69,7 +64,7 @@ impl Alarms {
     ) -> NodeSet {
         let mut due = unasked;
         for peer in silent.iter() {
-            if effects.path(peer).is_resend_due(now, alarm.sent_at, self.wait) {
+            if alarm.resend.is_due(now, effects.path(peer), self.wait) {
                 due.insert(peer);
             }
         }
@@ -81,10 +76,14 @@ impl Alarms {
         due
     }
 
-    fn set_after(&mut self, now: Time, round: u64, repeats: usize) {
-        let doubled = repeats.min(DOUBLED_MAX);
-        let at = now + self.wait * (1 << doubled);
-        self.queues[doubled].push_back(Alarm { at, round, sent_at: now, repeats });
+    fn set_again(&mut self, now: Time, mut alarm: Alarm) {
+        alarm.resend.note_repeated(now);
+        self.push(alarm.round, alarm.resend);
+    }
+
+    fn push(&mut self, round: u64, resend: Resend) {
+        let at = resend.sent_at() + resend.wait(self.wait, DOUBLINGS_MAX);
+        self.queues[resend.doublings(DOUBLINGS_MAX) as usize].push_back(Alarm { at, round, resend });
     }
 
     /// Time of the earliest alarm.

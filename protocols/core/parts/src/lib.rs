@@ -22,6 +22,7 @@
 //! | [`own_sessions`] | sessions that belong to the replica that opened them |
 //! | [`incarnation`] | numbers that are never used again after a restart |
 //! | [`steps`], [`outbox`] | messages that carry steps about many keys |
+//! | [`resend`] | when to send an unanswered message again |
 //! | [`alarms`] | timers of operations in progress |
 //! | [`votes`] | voting on answers, for clients of Byzantine replicas |
 //! | [`rounds`] | operations in progress, by round |
@@ -51,6 +52,7 @@ pub mod own_sessions;
 mod pace;
 pub mod prefetch;
 pub mod reads;
+pub mod resend;
 pub mod rewriting;
 pub mod rounds;
 pub mod session;
@@ -76,6 +78,7 @@ pub use intake::Intake;
 pub use outbox::Outbox;
 pub use own_sessions::OwnSessions;
 pub use reads::WaitingReads;
+pub use resend::Resend;
 pub use session::{SavedSessions, Sessions};
 pub use shared_table::SharedTable;
 pub use snapshot::Snapshot;

@@ -75,7 +75,8 @@ impl RegisterProtocol for CasPaxos {
         commands.covered = 0;
         self.instances.decisions += 1;
         self.instances.round_trips += std::mem::take(&mut attempt.round_trips);
-        (attempt.phase, attempt.rejections, attempt.repeats) = (Phase::BackingOff, 0, 0);
+        (attempt.phase, attempt.rejections) = (Phase::BackingOff, 0);
+        attempt.resend.reset_wait();
         let outcomes = state.outcomes(change).expect("the proposal contains the change");
         for (at, waiting) in answered.iter().enumerate() {
             if waiting.write.is_none() {

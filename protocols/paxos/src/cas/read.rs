@@ -62,7 +62,7 @@ impl CasPaxos {
             let commands = &mut attempt.commands;
             let covered = mutant!(commands.covered, STALE_READ_REPLIES, commands.waiting.len());
             let answered = commands.take(covered);
-            attempt.repeats = 0;
+            attempt.resend.reset_wait();
             answered.iter().for_each(|waiting| self.answer_read(waiting, &state, effects));
             self.continue_attempt(now, place);
         } else if count == self.instances.seat.members.len() {
