@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use qlab_kernel::knob::Knob;
-use qlab_kernel::path::Path;
 use qlab_kernel::{Effects, Index, NodeId, Term, Time, mutant};
 use qlab_parts::handover::Follower;
-use qlab_parts::window::Sent;
-use qlab_parts::{Handover, Snapshot, Window};
+use qlab_parts::window::{LossCheck, Sent};
+use qlab_parts::{Snapshot, Window};
 
 use crate::Raft;
 use crate::config::{Config, LeaderWrite};
@@ -272,26 +271,14 @@ impl Peer {
         self.conflict_round = self.sent_round;
     }
 
-    pub(crate) fn on_heartbeat_reply(
-        &mut self,
-        now: Time,
-        (round, received): (u64, Index),
-        commit: Index,
-        timeout: Duration,
-        path: Path,
-        handover: &Handover,
-    ) {
+    pub(crate) fn on_heartbeat_reply(&mut self, round: u64, received: Index, check: &LossCheck<'_>) {
+        let now = check.now;
         if !self.window.hear(now, round, received) {
             return;
         }
         mutant!(RECEIVED_IS_DURABLE, { self.on_matched(received) });
-        let missing = self.window.sent().find(|sent| sent.index > received);
-        let (held, sent_round) =
-            missing.map_or((received, self.sent_round), |sent| (sent.index.previous(), sent.round));
-        let is_urgent = handover.hurries(sent_round, round) && held >= commit;
-        let waits = self.window.waits_for_transport(now, path);
-        let is_late = round > self.sent_round && now >= self.window.progress_at + timeout;
-        let stalled = !waits && (is_urgent || is_late);
+        // Probes are not in the window, so the reply must follow the last `Append`.
+        let stalled = self.window.shows_loss(check, self.sent_round);
         match &mut self.phase {
             // The follower has received nothing new for `timeout`, although messages are in flight: they were lost. The check
             // compares received entries, not durable ones, so that a slow disk is not mistaken for a lossy network.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use qlab_kernel::path::Path;
 use qlab_kernel::{Batch, Effects, Event, Index, NodeId, NodeSet, Time, mutant};
 use qlab_parts::intake::Requests;
+use qlab_parts::window::LossCheck;
 use qlab_parts::{Handover, Snapshot};
 
 use crate::config::Config;
@@ -245,7 +246,8 @@ impl Raft {
             && let Some(peer) = leader.peers.iter_mut().find(|peer| peer.node == from)
             && received <= last
         {
-            peer.on_heartbeat_reply(now, (round, received), self.commit, timeout, path, &leader.handover);
+            let check = LossCheck { now, timeout, path, committed: self.commit, handover: &leader.handover };
+            peer.on_heartbeat_reply(round, received, &check);
         }
     }
 

@@ -62,7 +62,7 @@ impl Handover {
 
     /// Whether an entry must be repeated without a timeout if it is missing in `answered_round`. It was sent after `sent_round`.
     #[must_use]
-    pub fn hurries(&self, sent_round: u64, answered_round: u64) -> bool {
+    pub(crate) fn hurries(&self, sent_round: u64, answered_round: u64) -> bool {
         let Some(Attempt { round, is_asked: false, .. }) = self.0 else { return false };
         sent_round <= round && round < answered_round
     }

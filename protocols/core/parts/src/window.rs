@@ -5,9 +5,12 @@
 //! first entry that the follower lacks. See [`qlab_kernel::path`].
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use qlab_kernel::path::{Fate, Path};
 use qlab_kernel::{Index, Time};
+
+use crate::Handover;
 
 /// Entries that a leader has sent to a follower and that are not acknowledged, in order.
 #[derive(Debug)]
@@ -35,6 +38,21 @@ pub struct Sent {
     pub bytes: usize,
     /// The last heartbeat sent before it.
     pub round: u64,
+}
+
+/// What a leader knows when a heartbeat reply arrives, beside the reply.
+#[derive(Clone, Copy, Debug)]
+pub struct LossCheck<'a> {
+    /// When the reply arrived.
+    pub now: Time,
+    /// The time without progress after which a message counts as lost.
+    pub timeout: Duration,
+    /// The path to the follower.
+    pub path: Path,
+    /// The leader's last committed entry.
+    pub committed: Index,
+    /// During a transfer of leadership, some losses need no timeout.
+    pub handover: &'a Handover,
 }
 
 impl Window {
@@ -72,8 +90,33 @@ impl Window {
         self.sent_at = now;
     }
 
+    /// The first entry in flight that the follower lacks, according to its latest heartbeat reply.
+    #[must_use]
+    pub fn first_missing(&self) -> Option<Sent> {
+        self.sent().find(|sent| sent.index > self.received).copied()
+    }
+
+    /// Whether the latest heartbeat reply, which [`hear`](Self::hear) has taken, shows a loss. The transport must not have the
+    /// first missing entry any more, and one of two rules must hold:
+    ///
+    /// - The follower has made no progress for the timeout, and has answered a heartbeat after `sent_round`. That is the last
+    ///   heartbeat before the message that the leader waits for.
+    /// - A [handover](crate::handover) waits for an entry that is not committed.
+    pub fn shows_loss(&mut self, check: &LossCheck<'_>, sent_round: u64) -> bool {
+        if self.waits_for_transport(check.now, check.path) {
+            return false;
+        }
+        let (held, missing_round) = match self.first_missing() {
+            Some(sent) => (sent.index.previous(), sent.round),
+            None => (self.received, sent_round),
+        };
+        let is_late = self.round > sent_round && check.now >= self.progress_at + check.timeout;
+        let is_urgent = held >= check.committed && check.handover.hurries(missing_round, self.round);
+        is_late || is_urgent
+    }
+
     /// Whether the leader must wait for the transport before it repeats anything. That counts as progress.
-    pub fn waits_for_transport(&mut self, now: Time, path: Path) -> bool {
+    fn waits_for_transport(&mut self, now: Time, path: Path) -> bool {
         let lacked = self.sent.iter().find(|(sent, _)| sent.index > self.received);
         let sent_at = lacked.map_or(self.sent_at, |(_, at)| *at);
         let waits = matches!(path.fate(sent_at), Fate::UnderWay | Fate::Unreachable);
@@ -146,5 +189,24 @@ mod tests {
             window.waits_for_transport(Time(40), path)
         });
         assert_eq!(waits, [false, true]);
+    }
+
+    #[test]
+    fn a_loss_shows_after_a_later_heartbeat_and_the_timeout_or_at_once_in_a_handover() {
+        let shows_loss = |now, round, committed, handover: &Handover| {
+            let mut window = Window::new(Time(0));
+            window.push(Time(0), Sent { index: Index(1), bytes: 1, round: 4 });
+            window.hear(Time(now), round, Index::ZERO);
+            let (timeout, committed) = (Duration::from_nanos(10), Index(committed));
+            window.shows_loss(
+                &LossCheck { now: Time(now), timeout, path: Path::UNKNOWN, committed, handover },
+                4,
+            )
+        };
+        let mut handover = Handover::default();
+        let lost = [(9, 5), (10, 4), (10, 5)].map(|(now, round)| shows_loss(now, round, 0, &handover));
+        assert_eq!(lost, [false, false, true]);
+        handover.begin(4, None, qlab_kernel::NodeSet::first(3), Time(99));
+        assert_eq!([0, 1].map(|committed| shows_loss(1, 5, committed, &handover)), [true, false]);
     }
 }

@@ -12,6 +12,7 @@ use qlab_kernel::path::Path;
 use qlab_kernel::{Batch, Effects, Index, Lsn, NodeId, NodeSet, Seat, Time, mutant};
 use qlab_parts::Handover;
 use qlab_parts::intake::Requests;
+use qlab_parts::window::LossCheck;
 
 use super::config::Config;
 use super::message::{Message, RUNS_MAX, Span};
@@ -299,7 +300,8 @@ impl MultiPaxos {
         let Role::Leader(leader) = &mut self.role else { return };
         if let Some(stream) = leader.streams.iter_mut().find(|stream| stream.node == from) {
             stream.last_message_at = now;
-            stream.on_heartbeat_reply(now, (round, received), chosen, timeout, path, &leader.handover);
+            let check = LossCheck { now, timeout, path, committed: chosen, handover: &leader.handover };
+            stream.on_heartbeat_reply(round, received, &check);
         }
     }
 

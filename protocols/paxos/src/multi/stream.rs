@@ -1,13 +1,10 @@
 //! The leader's state for one acceptor: what to send next, and what was lost.
 
-use std::time::Duration;
-
 use qlab_kernel::knob::Knob;
-use qlab_kernel::path::Path;
 use qlab_kernel::{Effects, Index, NodeId, Time};
+use qlab_parts::Window;
 use qlab_parts::handover::Follower;
-use qlab_parts::window::Sent;
-use qlab_parts::{Handover, Window};
+use qlab_parts::window::{LossCheck, Sent};
 
 use super::MultiPaxos;
 use super::config::Config;
@@ -81,27 +78,18 @@ impl Stream {
         }
     }
 
-    pub(crate) fn on_heartbeat_reply(
-        &mut self,
-        now: Time,
-        (round, received): (u64, Index),
-        chosen: Index,
-        timeout: Duration,
-        path: Path,
-        handover: &Handover,
-    ) {
-        if !self.window.hear(now, round, received) || self.window.waits_for_transport(now, path) {
+    pub(crate) fn on_heartbeat_reply(&mut self, round: u64, received: Index, check: &LossCheck<'_>) {
+        if !self.window.hear(check.now, round, received) {
             return;
         }
-        // The acceptor has replied to a later heartbeat, but made no progress for `timeout` although a slot is in flight: the
-        // slot was lost. Slots that were chosen without this acceptor are not sent again, because it asks for them.
-        let first_lost = self.window.sent().find(|sent| sent.index > received);
-        let is_late = now >= self.window.progress_at + timeout;
-        let is_urgent = |sent: &Sent| sent.index > chosen && handover.hurries(sent.round, round);
-        let is_lost = |sent: &&Sent| round > sent.round && (is_late || is_urgent(sent));
-        if let Some(first_lost) = first_lost.filter(is_lost).map(|sent| sent.index) {
-            self.window.retain(|index| index < first_lost);
-            self.next = first_lost.max(chosen.next());
+        // The reply must follow the accept of the first missing slot. Later accepts may still be on their way.
+        let missing = self.window.first_missing();
+        if self.window.shows_loss(check, missing.map_or(round, |sent| sent.round))
+            && let Some(lost) = missing
+        {
+            self.window.retain(|index| index < lost.index);
+            // Slots that were chosen without this acceptor are not sent again, because it asks for them.
+            self.next = lost.index.max(check.committed.next());
         }
     }
 
