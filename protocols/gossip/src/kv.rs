@@ -45,7 +45,7 @@
 //! | [`mod@write`], [`message`], [`record`] | a write, and what carries it |
 //! | `registers`, `feed` | the registers, and the order of their changes |
 //! | `requests` | client requests |
-//! | `objects` | sets and counters, whose deltas are registers |
+//! | [`objects`] | sets and counters, whose deltas are registers |
 //! | `exchange`, `peer` | sending and receiving feeds |
 //! | `pulls` | requests for exchanges that wait for a long one |
 //! | `throttle` | client writes that wait for a slow peer |

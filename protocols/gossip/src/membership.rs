@@ -20,10 +20,10 @@ use qlab_kernel::{NodeId, Time, mutant};
 use rand_pcg::Pcg32;
 
 use crate::config::log2_ceil;
+use crate::member_state::{Health, Incarnation, MemberState, RUMOURS_PER_MESSAGE_MAX, Rumour};
 use crate::message::Body;
 use crate::{Config, Life, Roster};
 
-use crate::member_state::{Health, Incarnation, MemberState, RUMOURS_PER_MESSAGE_MAX, Rumour};
 use probe::Probe;
 use rumours::Rumours;
 use suspicions::Suspicions;

@@ -1,7 +1,7 @@
 //! Messages between gossiping nodes. Each fits a datagram, and any of them may be lost.
 
 use qlab_kernel::fields::List;
-use qlab_kernel::{Lane, NodeId, wire};
+use qlab_kernel::{NodeId, wire};
 
 use crate::delta::Delta;
 use crate::digest::{Digest, Summaries, Summary};
@@ -54,13 +54,6 @@ pub enum Body {
 
 /// Maximum bytes of a message without the items in its body.
 pub const ENVELOPE_BYTES_MAX: usize = 8 + 4 + RUMOURS_PER_MESSAGE_MAX * Rumour::BYTES + 1 + 4;
-
-impl qlab_kernel::Message for Message {
-    /// Any message may be lost or reordered.
-    fn lane(&self) -> Lane {
-        Lane::Datagram
-    }
-}
 
 wire!(struct Message { incarnation, rumours: List<RUMOURS_PER_MESSAGE_MAX>, body });
 wire!(enum Body {

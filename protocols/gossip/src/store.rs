@@ -21,10 +21,10 @@ use bytes::Bytes;
 
 use crate::Actor;
 use crate::delta::encoded_bytes;
+use crate::delta::{DELTA_HEADER_BYTES, Delta, Entry};
 use crate::digest::{Digest, Summary};
 use crate::key::Key;
 
-use crate::delta::{DELTA_HEADER_BYTES, Delta, Entry};
 use writer_entries::WriterEntries;
 
 /// Maximum number of writers whose entries a node stores. Every life of every node is a writer.

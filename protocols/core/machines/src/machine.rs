@@ -2,12 +2,11 @@
 
 use std::borrow::Cow;
 
+use qlab_kernel::command::VALUE_BYTES_MAX;
 use qlab_kernel::limits::{FRAME_BYTES_MAX, SESSION_WINDOW, SESSIONS_CEILING, SNAPSHOT_BYTES_MAX};
 use qlab_kernel::{Image, Outcome, Section, WireError};
 
 use crate::answers::value_bytes;
-
-use qlab_kernel::command::VALUE_BYTES_MAX;
 
 /// Bytes of a state machine's part of a snapshot. The rest is the session table.
 pub const MACHINE_BYTES_MAX: usize = 4 << 30;
