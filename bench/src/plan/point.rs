@@ -6,15 +6,14 @@ use qlab_loadgen::arrivals::{Load as Offered, Spacing};
 use qlab_loadgen::keys::KeyDistribution;
 use qlab_loadgen::mix::Mix;
 use qlab_loadgen::values::ValueSizes;
-use qlab_node::entry::{Configured, Entry};
-use qlab_node::internal::Variant;
+use qlab_node::entry::{Configured, Entry, Variant};
 use qlab_report::cell::{OBJECTIVE, ROTATING_ROLES, UNKNOWN_DURABILITY};
 use qlab_report::internal::{CONGESTION, Doubled, GROUPS, NO_COMMON_ORDER};
 use qlab_report::objective::Objective;
 use qlab_report::place::{Place, Step};
 use qlab_report::{Durability, Verdict};
 use qlab_system::{Eventual, OptionsError};
-use qlab_transport::internal::Congestion;
+use qlab_transport::Congestion;
 
 use super::Random;
 use super::scalar::option_value;

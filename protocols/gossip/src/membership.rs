@@ -20,10 +20,10 @@ use qlab_kernel::{NodeId, Time, mutant};
 use rand_pcg::Pcg32;
 
 use crate::config::log2_ceil;
+use crate::member_state::{Health, Incarnation, MemberState, RUMOURS_PER_MESSAGE_MAX, Rumour};
 use crate::message::Body;
 use crate::{Config, Life, Roster};
 
-pub use crate::compat::membership::*;
 use probe::Probe;
 use rumours::Rumours;
 use suspicions::Suspicions;
@@ -91,7 +91,7 @@ impl Membership {
     }
 
     /// The health of every node whose state has changed since the start.
-    pub fn healths(&self) -> impl Iterator<Item = (NodeId, Health)> {
+    pub(crate) fn healths(&self) -> impl Iterator<Item = (NodeId, Health)> {
         self.states.iter().map(|(node, state)| (*node, state.health))
     }
 

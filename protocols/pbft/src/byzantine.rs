@@ -25,6 +25,7 @@ mod votes;
 
 use qlab_bft::byzantine::{any_digest, edit};
 use qlab_bft::quorum::Quorum;
+use qlab_bft::request::Requests;
 use qlab_kernel::{Effects, Index, Input, NodeId, NodeSet, Term, Time};
 use qlab_keys::{Digest, SIGNATURE_BYTES, Signature, Statement};
 use qlab_system::Byzantine;
@@ -34,7 +35,6 @@ use rand_pcg::Pcg32;
 use crate::message::{
     Message, PrePrepare, Prepared, StableCheckpoint, ViewChange, acceptance_statement, checkpoint_statement,
 };
-use crate::request::Requests;
 use crate::{Config, Pbft};
 
 pub use adversary::Adversary;
@@ -150,7 +150,7 @@ impl Byzantine<Pbft> for Alternating {
 }
 
 /// Looks up a behaviour by its name in a scenario.
-pub fn behaviour_by_name(name: &str, forger: Forger) -> Option<Behaviour> {
+pub(crate) fn behaviour_by_name(name: &str, forger: Forger) -> Option<Behaviour> {
     Some(match name {
         "equivocates" => Box::new(Equivocating::new(forger)),
         "votes-for-all" => Box::new(VotingForAll::new(forger)),

@@ -14,7 +14,7 @@
 //! preference list (*stand-ins*) count for homes that cannot be reached.
 //!
 //! Changes of the membership and virtual nodes are not supported. Compare-and-set and append need consensus and are answered
-//! `MALFORMED`. So is a bare delete command, because it does not carry a context: see [`envelope`].
+//! `MALFORMED`. So is a bare delete command, because it does not carry a context: see `envelope`.
 //!
 //! # Why no update is lost
 //!
@@ -78,7 +78,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`config`] | N, R, W, timeouts, limits |
-//! | [`envelope`] | the encoding of puts and gets; the context of a client |
+//! | `envelope` | the encoding of puts and gets; the context of a client |
 //! | [`content`], [`digest`] | the state of a key; digests of states, and Merkle trees |
 //! | [`message`], [`record`] | messages between replicas, records in the journal |
 //! | `ring` | the preference list of each key |
@@ -119,7 +119,7 @@ pub mod content;
 mod coordinator;
 mod deltas;
 pub mod digest;
-pub mod envelope;
+mod envelope;
 mod full_homes;
 mod handoff;
 mod invariant;
@@ -144,6 +144,10 @@ use bytes::Bytes;
 use qlab_kernel::{
     Effects, Event, Input, Lsn, NodeId, NodeSet, Protocol, Readings, Refusal, Request, Seat, Time, WallTime,
 };
+use qlab_parts::copies::{Scratch, ShortKey};
+use qlab_parts::hash_maps::HashSet;
+use qlab_parts::prefetch::{AHEAD, next_group};
+use qlab_parts::rounds::Rounds;
 
 pub use config::{Config, Conflicts, Guarantee};
 pub use content::{Content, State};
@@ -153,7 +157,6 @@ pub use record::{Forgotten, Record};
 
 use crate::quorums::Quorums;
 use operation::{Operation, Task};
-use qlab_parts::internal::{AHEAD, HashSet, Rounds, Scratch, ShortKey, next_group};
 use qlab_parts::rewriting::Rewriting;
 use qlab_parts::{Alarms, Coordinator, Incarnation, Outbox, OwnSessions};
 use ring::Ring;

@@ -191,7 +191,7 @@ impl<S: System> Cluster for Typed<S> {
         }
         for (from, to, frame) in &self.in_flight {
             let message = S::Message::decode_all(frame.clone()).expect("a replica has encoded it");
-            message.visit_parts(&mut |part, _| step.messages.push(Sent::between(*from, *to, part)));
+            message.visit_parts(&mut |kind, _| step.messages.push(Sent::between(*from, *to, kind)));
         }
         step
     }
@@ -207,7 +207,7 @@ impl<S: System> Node<S> {
     }
 
     fn serve(&mut self, now: Time) {
-        self.replica.serve(|| now, &mut self.links, |_, _| {}).expect("no snapshot is damaged");
+        self.replica.serve(None, || now, &mut self.links, |_, _| {}).expect("no snapshot is damaged");
     }
 }
 

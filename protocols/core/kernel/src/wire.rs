@@ -73,7 +73,6 @@ impl Sink for BytesMut {
 }
 
 /// The length of a value's encoding, without a copy of its bytes.
-#[doc(hidden)]
 pub fn encoded_len(value: &impl Wire) -> usize {
     struct Length(usize);
 
@@ -109,6 +108,12 @@ pub trait Wire: Sized {
         let value = Self::decode(&mut reader)?;
         reader.finish()?;
         Ok(value)
+    }
+
+    /// The name under which simulations and diagrams show a message. [`wire!`](crate::wire!) supplies the name of the
+    /// variant, or of the struct.
+    fn kind_name(&self) -> &'static str {
+        "Message"
     }
 }
 

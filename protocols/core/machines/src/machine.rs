@@ -2,12 +2,11 @@
 
 use std::borrow::Cow;
 
+use qlab_kernel::command::VALUE_BYTES_MAX;
 use qlab_kernel::limits::{FRAME_BYTES_MAX, SESSION_WINDOW, SESSIONS_CEILING, SNAPSHOT_BYTES_MAX};
 use qlab_kernel::{Image, Outcome, Section, WireError};
 
 use crate::answers::value_bytes;
-
-pub use qlab_kernel::command::VALUE_BYTES_MAX;
 
 /// Bytes of a state machine's part of a snapshot. The rest is the session table.
 pub const MACHINE_BYTES_MAX: usize = 4 << 30;
@@ -44,7 +43,6 @@ pub trait Machine: Clone {
     fn query(&self, command: &[u8]) -> Value<'_>;
 
     /// Asks the processor for the memory that the next few commands or queries need.
-    #[doc(hidden)]
     fn prefetch_commands(&self, _commands: &[&[u8]]) {}
 
     /// Takes a snapshot of the state, of at most [`MACHINE_BYTES_MAX`] bytes. State machines that executed the same commands

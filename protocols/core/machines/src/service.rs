@@ -131,7 +131,6 @@ impl<M: Machine> Service<M> {
 
     /// Answers those of these writes again that were executed. If a session is unknown, it answers nothing and
     /// returns false.
-    #[doc(hidden)]
     pub fn repeat_outcomes(&self, batch: &Batch, answers: &mut impl Answers) -> bool {
         if !batch.bursts().all(|burst| self.sessions.contains(burst.session)) {
             return false;
@@ -191,7 +190,7 @@ impl<M: Machine> Service<M> {
     }
 
     fn open(&mut self, burst: &Burst<'_>, answers: &mut impl Answers) {
-        let outcome = self.sessions.open_in(burst.session, burst.generation());
+        let outcome = self.sessions.open(burst.session, burst.generation());
         if let Some(answer) = self.begin_outcomes(burst.session, Sequence::ZERO, 1, answers) {
             answer.push_outcome(outcome);
         }

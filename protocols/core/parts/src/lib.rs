@@ -22,35 +22,47 @@
 //! | [`own_sessions`] | sessions that belong to the replica that opened them |
 //! | [`incarnation`] | numbers that are never used again after a restart |
 //! | [`steps`], [`outbox`] | messages that carry steps about many keys |
+//! | [`resend`] | when to send an unanswered message again |
 //! | [`alarms`] | timers of operations in progress |
 //! | [`votes`] | voting on answers, for clients of Byzantine replicas |
-//! | `internal` | for the built-in stores: prefetching, copies, operations by round, windows in bytes |
+//! | [`rounds`] | operations in progress, by round |
+//! | [`bulk_window`], [`stream_window`] | windows in bytes, for data that shares a link with requests |
+//! | [`slow_link`] | the slowest link that waits and back-offs allow for |
+//! | [`copies`] | copies of keys, values and entries that do not keep a received frame in memory |
+//! | [`prefetch`] | steps in groups, whose cache misses overlap |
+//! | [`hash_maps`] | maps and sets with a fast hash function |
 
 #![forbid(unsafe_code)]
 
 pub mod alarms;
+pub mod bulk_window;
 pub mod config;
 pub mod coordinator;
+pub mod copies;
 pub mod election;
 pub mod handover;
+pub mod hash_maps;
 pub mod images;
 pub mod incarnation;
 pub mod intake;
-#[doc(hidden)]
-pub mod internal;
 #[cfg(feature = "mutants")]
 mod mutants;
 pub mod outbox;
 pub mod own_sessions;
 mod pace;
+pub mod prefetch;
 pub mod reads;
+pub mod resend;
 pub mod rewriting;
+pub mod rounds;
 pub mod session;
 pub mod shared_table;
 #[cfg(test)]
 mod silent;
+pub mod slow_link;
 pub mod snapshot;
 pub mod steps;
+pub mod stream_window;
 pub mod table;
 pub mod votes;
 pub mod window;
@@ -66,6 +78,7 @@ pub use intake::Intake;
 pub use outbox::Outbox;
 pub use own_sessions::OwnSessions;
 pub use reads::WaitingReads;
+pub use resend::Resend;
 pub use session::{SavedSessions, Sessions};
 pub use shared_table::SharedTable;
 pub use snapshot::Snapshot;

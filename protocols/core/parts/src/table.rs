@@ -8,7 +8,7 @@ use std::hash::BuildHasher;
 
 use hashbrown::{DefaultHashBuilder, HashTable};
 
-use crate::internal::{AHEAD, Group, prefetch};
+use crate::prefetch::{AHEAD, Group, prefetch};
 
 /// Number of hash tables. Each grows without reading an item, so few suffice, and their headers stay in the caches.
 const SHARDS: usize = 64;
@@ -64,7 +64,6 @@ impl<T: Keyed> Table<T> {
 
     /// Prefetches the items of a group of keys, and returns each with the note of its key, so that the caller can prefetch what
     /// they point to. No keys are compared: an item may be missing, or belong to another key.
-    #[doc(hidden)]
     pub fn prefetch<'a, N>(&self, keys: impl Iterator<Item = (&'a [u8], N)>) -> Group<(&T, N)> {
         if self.places() < PREFETCHED_PLACES_MIN {
             return Group::new();
@@ -90,7 +89,6 @@ impl<T: Keyed> Table<T> {
     }
 
     /// Prefetches the item at `place`.
-    #[doc(hidden)]
     pub fn prefetch_place(&self, place: usize) {
         prefetch(&self.pieces[place / PIECE_ITEMS][place % PIECE_ITEMS]);
     }

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use qlab_causality::{HybridTime, Siblings};
 use qlab_kernel::fields::OptionalValue;
 use qlab_kernel::wire;
-use qlab_parts::internal::{keep, prefetch};
+use qlab_parts::copies::keep;
+use qlab_parts::prefetch::prefetch;
 
 /// A value or a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,7 +114,7 @@ pub(crate) fn state_bytes(state: &State) -> usize {
 
 /// Whether the key is deleted: the state holds tombstones, and no values.
 #[must_use]
-pub fn is_tombstone(state: &State) -> bool {
+pub(crate) fn is_tombstone(state: &State) -> bool {
     state.values().len() > 0 && state.values().all(Content::is_deletion)
 }
 
@@ -136,7 +137,9 @@ pub(crate) mod tests {
             let mut state = State::default();
             for (node, has_read, content) in writes {
                 let read = if has_read { state.context().clone() } else { VectorClock::new() };
-                state.write(NodeId(node), &read, content).expect("fewer siblings than the maximum");
+                state
+                    .write(NodeId(node), &read.clone().into(), content)
+                    .expect("fewer siblings than the maximum");
             }
             state
         })

@@ -8,7 +8,7 @@
 use std::hash::Hasher;
 
 use qlab_kernel::{NodeId, Reader, Sink, Wire, WireError};
-use qlab_parts::internal::prefetch;
+use qlab_parts::prefetch::prefetch;
 use siphasher::sip128::{Hasher128, SipHasher13};
 
 use super::content::{State, is_tombstone};
@@ -51,7 +51,7 @@ impl Wire for Digest {
 }
 
 /// Number of children of an inner node.
-pub const CHILDREN: usize = 16;
+pub(crate) const CHILDREN: usize = 16;
 /// Levels below the root. The nodes of the last level are buckets.
 pub const LEVELS: u8 = 3;
 

@@ -53,12 +53,7 @@ pub enum Order {
         /// Probability that a datagram is lost, 0 to 1.
         loss: f64,
     },
-    /// Drop all datagrams to and from these addresses. Replaces the previous partition. Needs `emulated_link`.
-    Partition {
-        /// The addresses; none ends the partition.
-        from: Vec<SocketAddr>,
-    },
-    /// Like [`Order::Partition`], for each direction by itself.
+    /// Drop datagrams, for each direction by itself. Replaces the previous cut. Needs `emulated_link`.
     Cut {
         /// Datagrams to these addresses are dropped.
         to: Vec<SocketAddr>,
@@ -69,6 +64,13 @@ pub enum Order {
     ChangeMembers {
         /// Numbers of the replicas that are to vote.
         voters: Vec<u16>,
+    },
+    /// Stop the clock of the core, between the turns of its cluster.
+    StopClock,
+    /// Let that clock go on.
+    ResumeClock {
+        /// The time between the sending of the two orders.
+        skip_ns: u64,
     },
     /// Commit the journal and end. Requests without an answer get none; their clients retry at another replica.
     Stop,
@@ -168,6 +170,8 @@ pub struct Status {
     /// What an eventually consistent replica stores; `None` in other protocols.
     #[serde(default)]
     pub content: Option<ContentStatus>,
+    /// When such a replica made its last record, by the host's clock; `None` if it has made none since its start.
+    pub recorded_at_ns: Option<u64>,
     /// Processor time of the process so far, in microseconds: user and system, without the readings of its peak memory.
     pub cpu_us: u64,
     /// Peak of the resident memory, less the warmed pages that were not used, in KiB.
@@ -203,6 +207,16 @@ pub struct Status {
     pub journal: JournalStatus,
     /// Counters of the transport.
     pub transport: Counts,
+    /// The time in which a connection had a full congestion window, in nanoseconds.
+    pub congested_ns: u64,
+}
+
+impl Status {
+    /// A time since which the replica's content has not changed: that of its last record, or else that of this status.
+    #[must_use]
+    pub fn unchanged_since_ns(&self) -> u64 {
+        self.recorded_at_ns.map_or(self.at_ns, |at_ns| at_ns.min(self.at_ns))
+    }
 }
 
 /// A replica's [`Content`](qlab_kernel::eventual::Content).

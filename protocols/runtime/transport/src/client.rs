@@ -87,19 +87,12 @@ impl ClientEndpoint {
     }
 
     /// Lets the same socket reach a further cluster. That is the next group; the first is group 0.
-    #[doc(hidden)]
     pub fn add_group(&mut self, roster: Roster) {
         self.rosters.push(roster);
     }
 
-    /// Begins to connect to a replica. [`ClientEvent::Up`] or [`ClientEvent::Down`] follows.
-    pub fn dial(&mut self, node: NodeId) -> Result<LinkId, DialError> {
-        self.dial_in(0, node)
-    }
-
-    /// The same for a replica of any group.
-    #[doc(hidden)]
-    pub fn dial_in(&mut self, group: usize, node: NodeId) -> Result<LinkId, DialError> {
+    /// Begins to connect to a replica of a group. [`ClientEvent::Up`] or [`ClientEvent::Down`] follows.
+    pub fn dial(&mut self, group: usize, node: NodeId) -> Result<LinkId, DialError> {
         let roster = &self.rosters[group];
         let replica = roster.replica(node).ok_or(DialError::UnknownNode(node))?;
         let config = match self.configs.entry((group, node)) {
@@ -123,14 +116,12 @@ impl ClientEndpoint {
     }
 
     /// Asks the replica for an acknowledgement. Returns what [`heard`](Self::heard) does.
-    #[doc(hidden)]
     pub fn ping(&mut self, link: LinkId) -> Option<(u64, Duration)> {
         self.network.get(link)?.quic.ping();
         self.heard(link)
     }
 
     /// The datagrams that the replica has sent on this connection, and the round-trip time.
-    #[doc(hidden)]
     pub fn heard(&mut self, link: LinkId) -> Option<(u64, Duration)> {
         self.network.heard(link)
     }
@@ -189,7 +180,6 @@ impl ClientEndpoint {
     }
 
     /// The socket, if it is that of a model.
-    #[doc(hidden)]
     pub const fn port(&self) -> Option<&Port> {
         if let Device::Modelled(port) = self.network.device() { Some(port) } else { None }
     }

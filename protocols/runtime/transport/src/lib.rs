@@ -72,15 +72,8 @@ mod udp;
 mod unread;
 mod waiting;
 
-/// For the laboratory only: any release may change these items.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::congestion::{Congestion, CongestionMeter};
-    pub use crate::tuning::Tuning;
-}
-
 pub use client::{ClientEndpoint, ClientEvent, DialError};
-#[doc(hidden)]
+pub use congestion::{Congestion, CongestionMeter};
 pub use connection::Room;
 pub use counters::Counts;
 pub use endpoint::{Arrival, Endpoint, Options, StartError};
@@ -89,9 +82,8 @@ pub use link::{LinkControl, LinkRule};
 pub use network::LinkId;
 pub use queue::{Dropped, FrameSink};
 pub use quic::Reference;
-#[doc(hidden)]
 pub use receipts::UnderWay;
 pub use roster::{ReplicaEntry, Role, Roster, RosterError};
 pub use socket::Socket;
 pub use tls::TlsError;
-pub use tuning::{SOCKET_BUFFER_BYTES, STREAM_WINDOW_BYTES};
+pub use tuning::{SOCKET_BUFFER_BYTES, STREAM_WINDOW_BYTES, Tuning};

@@ -25,7 +25,7 @@ pub mod fresh_reads;
 pub mod g1_linearizability;
 pub mod g3_exactly_once;
 pub mod g5_chain_hash;
-pub(crate) mod g9_memory;
+pub mod g9_memory;
 pub mod locks;
 
 use qlab_kernel::{Lsn, NodeId, Protocol, Request, SessionId, Time};
@@ -76,7 +76,6 @@ pub trait Laws<P: Protocol> {
     fn after_burst(&mut self, burst: &ObservedBurst<'_, P>) -> Verdict;
 
     /// The next burst takes this message.
-    #[doc(hidden)]
     fn received(&mut self, _from: NodeId, _message: &P::Message) {}
 
     /// A process's disk holds every record up to `durable`.

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use qlab_driver::{News, Replica};
 use qlab_journal::{FaultDisk, Identity, Journal, JournalError, JournalOptions, MemoryDisk};
 use qlab_kernel::{
-    Chain, Effects, Event, Index, Input, Lsn, NodeId, Outgoing, Protocol, Seat, SessionId, Time, WallTime,
-    Wire,
+    Chain, Command, Effects, Event, Index, Input, Lsn, NodeId, Outgoing, Protocol, Seat, SessionId, Time,
+    WallTime, Wire,
 };
-use qlab_machines::{Application, Command, Machine as _, kv};
+use qlab_machines::{Application, Machine as _, kv};
 
 use crate::client_answers::{ClientAnswers, ClientNumber};
 
@@ -214,7 +214,7 @@ impl<P: Protocol> Running<P> {
                 done.extend(Done::of(news, chain));
             }
         };
-        let served = self.replica.serve(|| now, &mut self.client_answers, observe);
+        let served = self.replica.serve(None, || now, &mut self.client_answers, observe);
         served.expect("the snapshot that a replica keeps is complete");
         self.client_answers.take_frames(&mut output.answers);
         Ok(())
