@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use self::by_group::GroupRecord;
 use crate::answers::Answers;
 use crate::audit::Tally;
-pub use crate::compat::recorder::*;
 use crate::mix::Class;
+use crate::window::Window;
 
 /// The longest latency that can be recorded, one hour; longer ones are recorded as this.
 pub const LATENCY_NS_MAX: u64 = 3_600_000_000_000;

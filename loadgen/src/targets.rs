@@ -7,5 +7,3 @@ pub mod typed;
 pub mod voting;
 
 pub use links::Reach;
-
-pub use crate::compat::etcd;

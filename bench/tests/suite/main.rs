@@ -38,6 +38,7 @@ mod run;
 mod running;
 mod schedules;
 mod sessions;
+mod sim;
 mod sites;
 mod stack;
 mod stalls;

@@ -4,9 +4,8 @@
 //! its manual, what it printed with `--json` (of `ab`, the first round), and results, exports and journals that it wrote. `later` has
 //! samples of the formats since. Only what programs read is compared, and no sentence, printed table or chart.
 
-// Releases 5d937c44 and ba9cc8c8 have the same example.
 #[allow(dead_code, unreachable_pub, unexpected_cfgs, reason = "compiling the example is the test")]
-#[path = "../releases/a9cce771/example"]
+#[path = "../releases/ba9cc8c8/example"]
 #[rustfmt::skip]
 pub(crate) mod example {
     pub(crate) mod chain;

@@ -1,8 +1,11 @@
-//! The program from outside: `--scenario`.
+//! `qlab sim` from outside: rewritten scenarios, and interrupts.
 
 use std::fs;
-use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use laboratory::common::clock::Stopwatch;
+use rustix::process::{Pid, Signal, kill_process};
 
 #[test]
 fn a_scenario_keeps_its_text_if_it_cannot_be_rewritten() {
@@ -11,12 +14,8 @@ fn a_scenario_keeps_its_text_if_it_cannot_be_rewritten() {
     let path = folder.path().join("scenario.txt");
     fs::write(&path, SCENARIO).unwrap();
     let rewrite = |limit: &str| {
-        let script = format!("{limit} exec \"$0\" --scenario \"$1\" --rewrite");
-        Command::new("sh")
-            .args(["-c", &script, &std::env::var("CARGO_BIN_EXE_qlab-sim").unwrap()])
-            .arg(&path)
-            .output()
-            .unwrap()
+        let script = format!("{limit} exec \"$0\" sim --scenario \"$1\" --rewrite");
+        Command::new("sh").args(["-c", &script, env!("CARGO_BIN_EXE_qlab")]).arg(&path).output().unwrap()
     };
     // Every write fails, as on a full disk.
     assert!(!rewrite("trap '' XFSZ; ulimit -f 0;").status.success());
@@ -25,32 +24,31 @@ fn a_scenario_keeps_its_text_if_it_cannot_be_rewritten() {
     assert!(fs::read_to_string(&path).unwrap().starts_with(&format!("{SCENARIO}| 0 campaigns")));
 }
 
+/// The campaign would take days. A test of `Interrupt` shows that not even a running world is waited for.
 #[test]
-fn a_scenario_is_found_by_its_path_in_earlier_releases() {
-    let run = |folder: &Path, name: &str| {
-        let mut command = Command::new(std::env::var("CARGO_BIN_EXE_qlab-sim").unwrap());
-        command.args(["--scenario", &format!("bench/simulator/scenarios/{name}")]);
-        let output = command.current_dir(folder).output().unwrap();
-        (output.status.code().unwrap(), String::from_utf8(output.stderr).unwrap())
+fn an_interrupted_campaign_ends_and_prints_its_results() {
+    // A background job of a shell inherits that SIGINT is ignored.
+    let mut command = Command::new("env");
+    command.args(["--default-signal=INT", env!("CARGO_BIN_EXE_qlab")]);
+    let mut child =
+        command.args(["sim", "pbft", "--seeds", "0..10000000"]).stdout(Stdio::piped()).spawn().unwrap();
+    let status = format!("/proc/{}/status", child.id());
+    let handles_sigint = || {
+        let status = fs::read_to_string(&status).unwrap();
+        let mask = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap();
+        u64::from_str_radix(mask.trim(), 16).unwrap() & 2 != 0
     };
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
-    for (old, new) in [
-        ("raft/figure-8-overwritten.txt", "protocols/raft/scenarios/figure-8-overwritten.txt"),
-        ("multi-paxos/gap.txt", "protocols/paxos/scenarios/multi-paxos/gap.txt"),
-        ("paxos/torn.txt", "protocols/paxos/scenarios/paxos/torn.txt"),
-    ] {
-        let (code, notes) = run(&root, old);
-        assert!(code == 0 && notes.contains(&format!("has moved to {new}")), "{notes}");
+    let since_start = Stopwatch::start();
+    while !handles_sigint() {
+        if since_start.elapsed() > Duration::from_secs(120) {
+            child.kill().and_then(|()| child.wait()).unwrap();
+            panic!("the program does not handle SIGINT");
+        }
+        std::thread::park_timeout(Duration::from_millis(20));
     }
-    let (code, error) = run(&root, "raft/missing.txt");
-    assert!(code == 2 && error.contains("bench/simulator/scenarios/raft/missing.txt"), "{error}");
-
-    // A file at the old path is run itself.
-    let folder = tempfile::tempdir().unwrap();
-    for (place, system) in [("bench/simulator/scenarios/raft", "old"), ("protocols/raft/scenarios", "raft")] {
-        fs::create_dir_all(folder.path().join(place)).unwrap();
-        fs::write(folder.path().join(place).join("own.txt"), format!("system {system}\n")).unwrap();
-    }
-    let (code, error) = run(folder.path(), "raft/own.txt");
-    assert_eq!((code, &error[..]), (1, ""), "its system is unknown");
+    kill_process(Pid::from_raw(child.id().cast_signed()).unwrap(), Signal::INT).unwrap();
+    let output = child.wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    let printed = String::from_utf8(output.stdout).unwrap();
+    assert!(printed.contains("pbft"), "{printed}");
 }

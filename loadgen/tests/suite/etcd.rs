@@ -14,7 +14,9 @@ use qlab_loadgen::history::{End, Kind};
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::run::{Spec, run};
 use qlab_loadgen::target::{Event, Target};
-use qlab_loadgen::targets::etcd::Etcd;
+use qlab_loadgen::targets::typed::Typed;
+use qlab_products::contact::Contact;
+use qlab_products::etcd::ETCD;
 
 use crate::spec;
 
@@ -25,6 +27,12 @@ impl Drop for KillOnDrop {
         self.0.kill().unwrap();
         self.0.wait().unwrap();
     }
+}
+
+/// Two connections to the leader among these members.
+fn connect(members: Vec<SocketAddr>) -> Typed {
+    let contact = Contact { endpoints: members.into_iter().map(Into::into).collect(), ..Contact::default() };
+    Typed::start(&ETCD, contact, 2)
 }
 
 fn free_address() -> SocketAddr {
@@ -58,7 +66,7 @@ async fn every_kind_of_operation_works_and_reads_see_the_last_write() {
         timeout: Duration::from_secs(5),
         ..spec("closed:32")
     };
-    let outcome = run(Etcd::start(vec![client], 2).unwrap(), &spec, |_, _| {}, pending()).await.unwrap();
+    let outcome = run(connect(vec![client]), &spec, |_, _| {}, pending()).await.unwrap();
     assert!(outcome.verified);
     assert_eq!((outcome.counters.unknown, outcome.counters.errors, outcome.counters.foreign), (0, 0, 0));
     let modified = outcome.recorder.class(Class::ReadModifyWrite);
@@ -135,7 +143,7 @@ async fn all_connections_lead_to_the_leader_and_follow_when_another_member_leads
     }
     let mut put = BytesMut::new();
     qlab_machines::Command::Put { key: b"k", value: b"v" }.encode(&mut put);
-    let mut etcd = Etcd::start(addresses, 2).unwrap();
+    let mut etcd = connect(addresses);
     for leader in [2, 3] {
         members.leader.store(leader, Ordering::Relaxed);
         await_both(&mut etcd, |event| matches!(event, Event::Up { .. })).await;
@@ -155,7 +163,7 @@ async fn an_error_that_leaves_the_outcome_open_is_counted_with_its_message() {
     const FULL: &str = "etcdserver: mvcc: database space exceeded";
     let members = Arc::new(Members { leader: 1.into(), error: Some(FULL), ..Members::default() });
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let mut etcd = Etcd::start(vec![listener.local_addr().unwrap()], 2).unwrap();
+    let mut etcd = connect(vec![listener.local_addr().unwrap()]);
     tokio::spawn(members.serve(1, listener));
     await_both(&mut etcd, |event| matches!(event, Event::Up { .. })).await;
     let put = qlab_machines::Command::Put { key: b"k", value: b"v" }.to_bytes();

@@ -36,12 +36,12 @@ fn table(printed: &str) -> Vec<Vec<&str>> {
 }
 
 #[test]
-fn the_list_has_every_system_and_the_ids_of_earlier_releases() {
+fn the_list_has_every_system_and_the_ids_of_the_last_release() {
     let ids = listed("");
     for system in qlab_cores::systems() {
         assert!(ids.contains(&format!("core/{system}/closed:64")), "{system}");
     }
-    for id in fs::read_to_string("../../tests/releases/a9cce771/benchmarks.txt").unwrap().lines() {
+    for id in fs::read_to_string("../../tests/releases/ba9cc8c8/benchmarks.txt").unwrap().lines() {
         assert!(ids.iter().any(|listed| listed == id), "{id}");
     }
 }

@@ -97,7 +97,6 @@ macro_rules! mutant {
 mod arrangement;
 mod check;
 mod clusters;
-mod compat;
 mod configurations;
 mod cutter;
 mod demand;
@@ -135,7 +134,6 @@ mod witness;
 mod zones;
 
 pub use check::{Method, Options, Report, Verdict, check};
-pub use compat::*;
 pub use cutter::EVENT_BYTES_MAX;
 pub use dialect::{Alias, Dialect, Field, InvalidAlias};
 pub use exclusion::{Breach, BreachKind, Tenure, check_exclusion};

@@ -1,3 +1,0 @@
-//! Paths of earlier releases.
-
-pub use qlab_input::text::Escaped;
