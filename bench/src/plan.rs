@@ -24,7 +24,6 @@
 //! | `sites`, `distances` | the sites of replicas and clients, and the round-trip times between them |
 //! | `hosts` | the host machines of the load generators, and the real distances |
 //! | `gossip`, `clocks` | the tables `[cell.gossip]` and `[cell.clock]` |
-//! | `earlier` | names that options had in earlier releases |
 //! | `faults` | `kill-leader@2s/1s,pause-follower@4s` |
 
 mod audit;
@@ -34,7 +33,6 @@ mod deletions;
 mod distances;
 mod draft;
 mod duration;
-mod earlier;
 mod failover;
 mod faults;
 mod gossip;
@@ -218,7 +216,7 @@ impl Plan {
 
     /// Whether this names a plan inside the program, and no file.
     pub(crate) fn is_built_in(typed: &str) -> bool {
-        Self::embedded(typed).is_some() || draft::earlier_plans::plan(typed).is_some()
+        Self::embedded(typed).is_some()
     }
 
     /// Reads a plan by name, or from a file.
@@ -226,18 +224,13 @@ impl Plan {
         if let Some((name, text)) = Self::embedded(name_or_path) {
             return Draft::parse(&format!("plans/{name}.toml"), text);
         }
-        match draft::earlier_plans::plan(name_or_path) {
-            Some(draft) => draft,
-            None if is_path(name_or_path) => {
-                Draft::parse(name_or_path, &read_file(name_or_path).map_err(PlanError)?)
-            }
-            None => {
-                let known = Vec::from_iter(Self::names()).join(", ");
-                Err(PlanError(format!(
-                    "unknown plan {name_or_path:?}; choose one of {known}, or give the path of a .toml file"
-                )))
-            }
+        if is_path(name_or_path) {
+            return Draft::parse(name_or_path, &read_file(name_or_path).map_err(PlanError)?);
         }
+        let known = Vec::from_iter(Self::names()).join(", ");
+        Err(PlanError(format!(
+            "unknown plan {name_or_path:?}; choose one of {known}, or give the path of a .toml file"
+        )))
     }
 
     /// The names of all switches that any point sets: the switch columns of `cells.csv`.

@@ -159,7 +159,7 @@ fn machine_kind(text: &str) -> Result<MachineKind, String> {
 /// Runs the simulation that the flags describe.
 fn simulate(args: &SimArgs, interrupt: &Interrupt) -> Result<Report, SimError> {
     if let Some(path) = &args.scenario {
-        return run_scenario(&moved_scenario(path).unwrap_or_else(|| path.clone()), args);
+        return run_scenario(path, args);
     }
     let choice: Choice = args.faults.parse().map_err(|error| SimError::Usage(format!("{error}")))?;
     let mut chosen = Vec::new();
@@ -218,23 +218,6 @@ fn variant(system: &str, usual: Worlds, name: &str) -> Result<Worlds, SimError> 
         };
         SimError::Usage(format!("{system} has no variant {name:?}: {advice}"))
     })
-}
-
-/// The new place of a scenario that earlier releases kept at `path`, unless that path exists. It is in the folder `scenarios` of the
-/// protocol, or below that of a crate with several protocols.
-fn moved_scenario(path: &Path) -> Option<PathBuf> {
-    let (file, folder) = (path.file_name()?, path.parent()?);
-    let (system, scenarios) = (folder.file_name()?, folder.parent()?);
-    if !scenarios.ends_with("bench/simulator/scenarios") || path.exists() {
-        return None;
-    }
-    let protocols = scenarios.ancestors().nth(3)?.join("protocols");
-    let crates = fs::read_dir(&protocols).ok()?.flatten();
-    let shared = crates.map(|entry| entry.path().join("scenarios").join(system));
-    let mut folders = [protocols.join(system).join("scenarios")].into_iter().chain(shared);
-    let moved = folders.find_map(|folder| Some(folder.join(file)).filter(|moved| moved.is_file()))?;
-    console::note(format!("{} has moved to {}", path.display(), moved.display()));
-    Some(moved)
 }
 
 /// Runs a scenario. It holds if every invariant and every expectation holds, and if its output is the one in its file.

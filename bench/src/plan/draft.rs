@@ -1,7 +1,6 @@
 //! A plan's text: read with line numbers, changed by the command line, and written again.
 
 mod added_faults;
-pub(super) mod earlier_plans;
 mod expansion;
 mod host_sites;
 mod reader;
@@ -22,7 +21,7 @@ use super::keys::{
     MEASURE_LENGTH_KEY, PERCENT_KEYS, REPLICAS_MAX, ROUNDS_MAX_KEY, TURN_LENGTH_KEY, WARMUP_LENGTH_KEY,
 };
 use super::point::option_table;
-use super::{Plan, Point, Preset, Scalar, Subject, System, TIME_MAX, earlier};
+use super::{Plan, Point, Preset, Scalar, Subject, System, TIME_MAX};
 
 /// Highest number of rounds of a plan.
 pub(super) const ROUNDS_MAX: i64 = 100;
@@ -269,9 +268,6 @@ impl Draft {
         {
             given.normalise(key)?;
         }
-        let keys = self.cells.iter().flat_map(|cell| cell.parameters.keys());
-        let renamed: BTreeSet<String> = keys.filter_map(|key| earlier::note_on_option(key)).collect();
-        renamed.into_iter().for_each(|note| self.note(note));
         let seed = self.header("seed", 7, |value| value.whole((0, i64::MAX)))?;
         let given_measure = self.header("measure", None, |value| duration(value, MEASURE_MIN).map(Some))?;
         let (mut points, mut ranges, mut notes) = (Vec::new(), Vec::new(), Vec::new());
@@ -414,11 +410,8 @@ impl DraftCell {
                 }
                 continue;
             };
-            if let Some(other) = self.parameters.keys().find(|other| earlier::is_renamed(key, other)) {
-                return Err(given.invalid(key, &format!("{other} is the same option: remove one")));
-            }
             for value in &given.values {
-                Subject::of(system, option_table(system, [(switch, &value.to_string()[..])]))
+                Subject::of(system, option_table([(switch, &value.to_string()[..])]))
                     .map_err(|reason| invalid(given.place.clone(), &reason))?;
             }
         }

@@ -20,7 +20,6 @@ use super::Random;
 use super::scalar::option_value;
 use super::{
     Fault, Kind, Load, Machine, Placement, Preset, Running, Scalar, Schedule, Sites, Slo, Subject, System,
-    earlier,
 };
 use crate::registry::Registry;
 
@@ -241,7 +240,7 @@ impl Point {
     pub(super) fn own_switches(&self) -> toml::Table {
         let prefix = format!("{}.", self.system);
         let own = self.switches.iter().filter_map(|(name, value)| Some((name.strip_prefix(&prefix)?, value)));
-        option_table(self.system.name(), own.map(|(name, value)| (name, &value[..])))
+        option_table(own.map(|(name, value)| (name, &value[..])))
     }
 
     /// The point that offers `rate_per_s`, in the search for this one's capacity.
@@ -331,13 +330,10 @@ impl Point {
 }
 
 /// The switches of a system as its configuration reads them: `limits.commands_max` is a key of the table `limits`.
-pub(super) fn option_table<'a>(
-    system: &str,
-    switches: impl IntoIterator<Item = (&'a str, &'a str)>,
-) -> toml::Table {
+pub(super) fn option_table<'a>(switches: impl IntoIterator<Item = (&'a str, &'a str)>) -> toml::Table {
     let mut options = toml::Table::new();
     for (name, value) in switches {
-        let (name, value) = (earlier::option(system, name).unwrap_or(name), option_value(value));
+        let value = option_value(value);
         let Some((outer, name)) = name.split_once('.') else {
             options.insert(name.to_owned(), value);
             continue;

@@ -1,8 +1,9 @@
-//! What was written against a release keeps working, and what a release stored still opens.
+//! What was written against the last release keeps working, and what any release stored still opens.
 //!
-//! `tests/releases` has a folder for each release, with files that are never changed: its plans, the commands of its README and of
-//! its manual, what it printed with `--json` (of `ab`, the first round), and results, exports and journals that it wrote. `later` has
-//! samples of the formats since. Only what programs read is compared, and no sentence, printed table or chart.
+//! `tests/releases` has a folder for each release, with files that are never changed: what it printed with `--json` (of `ab`, the first
+//! round), and results, exports and journals that it wrote. The folder of the last release also has its plans, its examples, and the
+//! commands of its README and of its manual. `later` has samples of the formats since. Only what programs read is compared, and no
+//! sentence, printed table or chart.
 
 #[allow(dead_code, unreachable_pub, unexpected_cfgs, reason = "compiling the example is the test")]
 #[path = "../releases/ba9cc8c8/example"]
@@ -49,6 +50,8 @@ pub(crate) const WITH_TURNS: &[&str] = RELEASES.split_at(4).1;
 /// The run of which each release has a sample.
 const SAMPLE_RUN: &str = "--system raft --keys 100 --load open:500/constant --faults pause-follower@500ms/200ms \
                           --warmup 100ms --measure 1s";
+/// The pinned command that names a plan of the first release. The last release listed it only as an old spelling.
+const RETIRED_COMMAND: &str = "run consensus";
 /// The column and key that release 43e4c8f5 removed.
 const REMOVED: &str = "repeat";
 
@@ -115,48 +118,57 @@ pub(crate) fn assert_has_keys(today: &str, file: &Path) {
 }
 
 #[test]
-fn the_commands_and_plans_of_each_release_are_accepted() {
-    let mut tried = BTreeSet::new();
-    for release in RELEASES {
-        let dir = copy_of(&stored(release));
-        for (target, link) in [("scripts", "scripts"), ("scripts/raft-node.py", "node.py")] {
-            std::os::unix::fs::symlink(in_repository(target), dir.path().join(link)).unwrap();
+fn the_commands_and_plans_of_the_last_release_are_accepted() {
+    let dir = copy_of(&stored(LAST));
+    for (target, link) in [("scripts", "scripts"), ("scripts/raft-node.py", "node.py")] {
+        std::os::unix::fs::symlink(in_repository(target), dir.path().join(link)).unwrap();
+    }
+    let before = entries(dir.path()).len();
+    let plans = entries(&stored(LAST).join("plans"));
+    let plans = plans.into_iter().flat_map(|plan| [plan.file_stem().unwrap().into(), plan]);
+    let runs = plans.map(|plan| format!("run {}", shlex::try_quote(plan.to_str().unwrap()).unwrap()));
+    let commands = fs::read_to_string(stored(LAST).join("commands.txt")).unwrap();
+    let commands: BTreeSet<String> = commands.lines().map(str::to_owned).chain(runs).collect();
+    for command in commands.iter().filter(|command| *command != RETIRED_COMMAND) {
+        let words = shlex::split(&format!("qlab {command}")).unwrap();
+        Cli::try_parse_from(&words).unwrap_or_else(|error| panic!("{command}: {error}"));
+        // The clusters, certificates and interrupted runs of the manual do not exist.
+        let lacks_input = command.contains("--endpoints") || command.contains("--resume");
+        if ["run", "capacity", "predict"].contains(&&words[1][..]) && !lacks_input {
+            let command = command.replace(" --dry-run", "").replace(" --json", "");
+            let printed = printed_in(dir.path(), &format!("{command} --dry-run --json"));
+            assert!(printed.contains("expected_s") || command.contains("--validate"), "{command}");
         }
-        let before = entries(dir.path()).len();
-        let plans = entries(&stored(release).join("plans"));
-        let plans = plans.into_iter().flat_map(|plan| [plan.file_stem().unwrap().into(), plan]);
-        let runs = plans.map(|plan| format!("run '{}'", plan.display()));
-        let commands = fs::read_to_string(stored(release).join("commands.txt")).unwrap();
-        for command in commands.lines().map(str::to_owned).chain(runs) {
-            // Most commands are the same in several releases. Only the files that they name can differ.
-            if !tried.insert(command.clone()) && !command.contains('.') {
-                continue;
-            }
-            let words = shlex::split(&format!("qlab {command}")).unwrap();
-            Cli::try_parse_from(&words).unwrap_or_else(|error| panic!("{command}: {error}"));
-            // The clusters, certificates and interrupted runs of the manual do not exist.
-            let lacks_input = command.contains("--endpoints") || command.contains("--resume");
-            if ["run", "capacity", "predict"].contains(&&words[1][..]) && !lacks_input {
-                let command = command.replace(" --dry-run", "").replace(" --json", "");
-                let printed = printed_in(dir.path(), &format!("{command} --dry-run --json"));
-                assert!(printed.contains("expected_s") || command.contains("--validate"), "{command}");
-            }
-        }
-        assert_eq!(entries(dir.path()).len(), before, "a dry run writes nothing");
+    }
+    assert_eq!(entries(dir.path()).len(), before, "a dry run writes nothing");
+}
+
+#[test]
+fn a_spelling_of_the_first_release_is_refused_with_the_valid_ones() {
+    let dir = temp_dir();
+    fs::write(dir.path().join("old.toml"), "name = \"old\"\nstudy = \"gossip\"\n").unwrap();
+    for (command, valid) in [
+        (RETIRED_COMMAND, "overview"),
+        ("run old.toml", "cell"),
+        ("run --system paxos --option paxos.tell_interval_ms=1", "decision_interval_ms"),
+        ("run --system abd --option abd.commands_max=100", "limits"),
+    ] {
+        let refusal = qlab_in(dir.path(), &format!("{command} --dry-run")).exits(2).stderr;
+        assert!(refusal.contains("unknown") && refusal.contains(valid), "{command}: {refusal}");
     }
 }
 
 #[test]
-fn the_options_of_the_first_release_are_accepted_and_checked() {
-    const LIMITS: &str = "commands_max=100 rewrite_log_bytes=4096";
+fn options_of_the_protocols_are_accepted_and_checked() {
+    const LIMITS: &str = "limits.commands_max=100 limits.rewrite_log_bytes=4096 limits.store_bytes_max=65536";
     let dir = temp_dir();
     for (system, options) in [
         ("raft", "entry_bytes=4096 window_bytes=65536".to_owned()),
         ("multi-paxos", "entry_bytes=4096 window_bytes=65536".to_owned()),
-        ("paxos", format!("back_off_us=500 tell_interval_ms=1 registers_bytes_max=65536 {LIMITS}")),
+        ("paxos", format!("back_off_us=500 decision_interval_ms=1 {LIMITS}")),
         ("pbft", "entry_bytes=4096 log_window=2048 checkpoint_entries=64 checkpoint_bytes=65536".to_owned()),
-        ("abd", format!("registers_bytes_max=65536 {LIMITS}")),
-        ("dynamo", format!("read_repair=false read_repair_interval_ms=5 store_bytes_max=65536 {LIMITS}")),
+        ("abd", LIMITS.to_owned()),
+        ("dynamo", format!("read_repair=false read_repair_interval_ms=5 {LIMITS}")),
         ("dynamo", "anti_entropy_interval_ms=500 tombstone_grace_ms=60000".to_owned()),
     ] {
         let run = |options: &[&str]| {
@@ -164,38 +176,12 @@ fn the_options_of_the_first_release_are_accepted_and_checked() {
             qlab_in(dir.path(), &format!("run --dry-run --system {system}{flags}"))
         };
         let options: Vec<&str> = options.split(' ').collect();
-        let accepted = run(&options).exits(0);
-        let is_renamed = accepted.stderr.contains(&format!("is now called {system}.limits.commands_max"));
-        assert_eq!(is_renamed, options.contains(&"commands_max=100"));
+        run(&options).exits(0);
         // Zero is outside every range, so the refusal shows that the value reaches the protocol.
         for name in options.iter().filter_map(|option| option.split_once('=')).map(|(name, _)| name) {
             run(&[&format!("{name}=0")]).exits(2);
         }
     }
-}
-
-#[test]
-fn plans_of_the_first_release_measure_what_they_did() {
-    let dir = temp_dir();
-    let cells = |plan: &str, flags: &str| {
-        let plan = stored(RELEASES[0]).join("plans").join(plan);
-        let printed = printed_in(dir.path(), &format!("run '{}' --json {flags}", plan.display()));
-        serde_json::from_str::<qlab_report::Output>(&printed).unwrap().cells
-    };
-    let clocks: Vec<_> =
-        cells("clock-quick.toml", "").iter().map(|it| (it.replicas, it.verdict.name())).collect();
-    assert_eq!(clocks, [(5, "sound"), (2, "VIOLATED")]);
-    let gossip = &cells("gossip-quick.toml", "")[0];
-    assert_eq!(
-        (gossip.replicas, &gossip.load[..], &gossip.switches["gossip.kills"][..]),
-        (5, "open:20/constant", "1")
-    );
-    let floor =
-        cells("floor.toml", "--system unreplicated --keys 100 --repeats 1 --warmup 0s --measure 200ms");
-    let cell = |name: &str| floor.iter().find(|it| it.cell == name).unwrap();
-    assert_eq!(cell("latency").load, "open:10%");
-    let tenth = cell("saturated").throughput_per_s.unwrap() / 10.0;
-    assert!((cell("latency").offered_per_s.unwrap() - tenth.max(1.0)).abs() < 1e-6);
 }
 
 #[test]

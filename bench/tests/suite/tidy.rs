@@ -90,8 +90,6 @@ const NAMES_AS_DATA: &[(&str, &str, &str)] = &[
     ("bench/report/src/book/ladder.rs", "raft pbft", "the rows of the table of layers"),
     ("bench/report/src/analysis/configurations.rs", "raft", "the base of the ratios in the short table"),
     ("bench/src/plan.rs", "gossip clock", "names of plans"),
-    ("bench/src/plan/draft/earlier_plans.rs", "gossip clock", "plans of the first release"),
-    ("bench/src/plan/earlier.rs", "paxos abd dynamo", "options of earlier releases"),
     ("loadgen/products/src/contact.rs", "valkey", "a scheme of URLs"),
 ];
 

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use toml::de::{DeTable, DeValue};
 
-use super::earlier_plans::{STUDY, Study};
 use super::{Draft, DraftCell, PLAN_KEYS, PlanError, Setting, invalid, option_key, plan_name};
 use crate::common::files::toml_fault;
 use crate::plan::{Point, Scalar, System};
@@ -26,29 +25,24 @@ impl Reader<'_> {
         })?;
         let mut header = BTreeMap::new();
         let mut cells = Vec::new();
-        let study = tree.get_ref().get(STUDY).map(|kind| Study::of(&self.single(kind)?)).transpose()?;
-        for (key, value) in tree.get_ref().iter().filter(|(key, _)| key.get_ref() != STUDY) {
+        for (key, value) in tree.get_ref() {
             let known = PLAN_KEYS.into_iter().find(|known| known == key.get_ref());
             match known.ok_or_else(|| self.unknown(key, &PLAN_KEYS))? {
-                "cell" => cells = self.cells(value, study)?,
+                "cell" => cells = self.cells(value)?,
                 known => _ = header.insert(known, self.single(value)?),
             }
         }
         let (file, source) = (self.file.to_owned(), Some(self.text.to_owned()));
-        let mut draft = Draft { file, source, header, cells, notes: Vec::new() };
-        if let Some(study) = study {
-            study.complete(self.file, &mut draft);
-        }
-        Ok(draft)
+        Ok(Draft { file, source, header, cells, notes: Vec::new() })
     }
 
-    fn cells(&self, value: &Spanned<DeValue<'_>>, study: Option<Study>) -> Result<Vec<DraftCell>, PlanError> {
+    fn cells(&self, value: &Spanned<DeValue<'_>>) -> Result<Vec<DraftCell>, PlanError> {
         let not_cells = || self.invalid(value, "begin each cell with [[cell]]");
         let array = value.get_ref().as_array().ok_or_else(not_cells)?;
         let mut cells: Vec<DraftCell> = Vec::new();
         for value in array.iter() {
             let table = value.get_ref().as_table().ok_or_else(not_cells)?;
-            let cell = self.cell(value.span().start, table, study)?;
+            let cell = self.cell(value.span().start, table)?;
             // Cells of one name may give different systems different values.
             let shares_system =
                 |other: &DraftCell| other.systems().iter().any(|it| cell.systems().contains(it));
@@ -62,7 +56,7 @@ impl Reader<'_> {
         Ok(cells)
     }
 
-    fn cell(&self, start: usize, table: &DeTable<'_>, study: Option<Study>) -> Result<DraftCell, PlanError> {
+    fn cell(&self, start: usize, table: &DeTable<'_>) -> Result<DraftCell, PlanError> {
         let mut cell = DraftCell {
             name: String::new(),
             line: self.line(start),
@@ -76,10 +70,6 @@ impl Reader<'_> {
                     cell.name =
                         plan_name(&given.values[0]).map_err(|reason| invalid(given.place, &reason))?;
                 }
-                ("false_by_us", DeValue::Array(none)) if study.is_some() && none.is_empty() => {}
-                (key, _) if study.is_some() => {
-                    _ = cell.parameters.insert(key.to_owned(), self.setting(value)?)
-                }
                 (system, DeValue::Table(switches)) if let Ok(system) = system.parse::<System>() => {
                     self.switches(system.name(), switches, &mut cell)?;
                 }
@@ -92,9 +82,6 @@ impl Reader<'_> {
                     return Err(self.unknown(key, &keys));
                 }
             }
-        }
-        if let Some(study) = study {
-            cell.parameters = study.parameters(cell.parameters, &self.place(start))?;
         }
         self.check_cell(start, cell)
     }

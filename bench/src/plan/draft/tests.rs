@@ -97,10 +97,6 @@ fn errors_for_invalid_values_name_the_line_and_the_valid_values() {
 
 #[test]
 fn contradictory_parameters_are_refused() {
-    assert!(
-        error("system = \"abd\"\nabd = { commands_max = 1, limits.commands_max = 2 }")
-            .contains("the same option")
-    );
     assert!(error("[[cell]]\nname = \"a\"").contains("two cells have the name \"a\""));
     assert!(
         error("system = \"unreplicated\"\n[cell.raft]\nreads = \"lease\"").contains("measures unreplicated")
