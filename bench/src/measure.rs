@@ -177,7 +177,8 @@ fn carry_out(
     let check =
         point.workload().check(Setting { generators: histories, is_one_host: trial.hosts.is_empty() })?;
     let condition_watch = ConditionWatch::watch(trial)?;
-    let generators = Generators::of(trial, &condition_watch.clocks, check.object());
+    let generators = Generators::of(trial, &condition_watch.clocks);
+    let object = check.object();
     let mut cluster = cluster::start(trial, &condition_watch.clocks, check.clients())?;
     let taker = check.taker();
     let history_taker = taker.clone().filter(|_| are_generators_here);
@@ -190,7 +191,7 @@ fn carry_out(
     watcher.prepare(&mut *cluster)?;
 
     let is_judged_meanwhile = history_taker.is_some();
-    let loading = Spec { history_taker, settled: Some(is_settled), ..spec.clone() };
+    let loading = Spec { history_taker, settled: Some(is_settled), object, ..spec.clone() };
     let (loaded, mut window) = match line {
         Some(line) => turns::interleaved(&mut *cluster, trial, &generators, &loading, &mut watcher, line)?,
         None => window::continuous(&mut *cluster, trial, &generators, &loading, &mut watcher)?,

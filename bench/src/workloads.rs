@@ -28,7 +28,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use qlab_host::control::Status;
 use qlab_loadgen::history::Piece;
-use qlab_loadgen::internal::Object;
+use qlab_loadgen::object::Object;
 use qlab_loadgen::run::Outcome;
 use qlab_loadgen::workload::Workload as Service;
 use qlab_products::client::Failure;

@@ -31,7 +31,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             ..Spec::default()
         };
         let outcome =
-            runtime.block_on(run(Memory::new(NoOp, 4), &spec, |_, _| {}, std::future::pending()))?;
+            runtime.block_on(run(Memory::new(NoOp, 4), &spec, None, |_, _| {}, std::future::pending()))?;
         let total = outcome.recorder.total();
         println!(
             "{load:>12} mix {mix:>3}: {:>9.0} op/s, {:>6.0} ns cpu/op, lag p50 {:>6} ns, p99 {:>7} ns",

@@ -22,8 +22,6 @@ pub const YCSB_SKEW: f64 = 0.99;
 pub const SKEW_MAX: f64 = 10.0;
 /// A prime above [`KEYS_MAX`], so that multiplying by it permutes the keys, whatever their count.
 const SPREAD: u64 = 2_654_435_761;
-/// The share of hot keys that stands for `conflict`.
-const CONFLICT_KEYS: f64 = -1.0;
 
 /// How keys are chosen. Written and parsed as `uniform`, `zipf:0.99`, `zipfian`, `latest`, `latest:0.8`, `hotspot:0.2:0.8`,
 /// `conflict:2%` and `fresh`.
@@ -33,9 +31,11 @@ pub enum KeyDistribution {
     Uniform,
     /// The k-th hottest key has weight 1/k^skew; the hot keys are spread over the key space.
     Zipf {
-        /// From 0 (uniform) to [`SKEW_MAX`]. One negative value stands for `zipfian`.
+        /// From 0 (uniform) to [`SKEW_MAX`].
         skew: f64,
     },
+    /// What YCSB calls `zipfian`: ten billion ranks with the weights of `zipf:0.99`, hashed onto the keys, including inserted ones.
+    Zipfian,
     /// Writes go around the key space in order; reads prefer the key written last, with zipf weights. In a mix with inserts, all other
     /// operations prefer the key inserted last.
     Latest {
@@ -48,54 +48,29 @@ pub enum KeyDistribution {
     /// A share of the operations goes to a share of the keys, and the others go to the other keys. The number of hot keys is rounded
     /// down, but at least one key is hot and at least one is not.
     Hotspot {
-        /// Share of the keys that are hot, 0 to 1. One negative value stands for `conflict`.
+        /// Share of the keys that are hot, 0 to 1.
         keys: f64,
         /// Share of the operations that go to them, 0 to 1.
         operations: f64,
     },
-}
-
-/// What a [`KeyDistribution`] means. Programs match that enum exhaustively, so it has negative values in place of two variants.
-enum Shape {
-    Uniform,
-    Fresh,
-    Zipfian,
-    Zipf { skew: f64 },
-    Latest { skew: f64 },
-    Hotspot { keys: f64, operations: f64 },
-    Conflict { operations: f64 },
+    /// A share of the operations goes to key 0. A [`Tape`](crate::tape::Tape) gives the other operations the other keys in turn.
+    Conflict {
+        /// Share of the operations that go to key 0, 0 to 1.
+        operations: f64,
+    },
 }
 
 impl KeyDistribution {
-    /// What YCSB calls `zipfian`: ten billion ranks with the weights of `zipf:0.99`, hashed onto the keys, including inserted ones.
-    #[doc(hidden)]
-    pub const ZIPFIAN: Self = Self::Zipf { skew: -YCSB_SKEW };
-
-    fn shape(self) -> Shape {
-        match self {
-            Self::ZIPFIAN => Shape::Zipfian,
-            Self::Hotspot { keys: CONFLICT_KEYS, operations } => Shape::Conflict { operations },
-            Self::Uniform => Shape::Uniform,
-            Self::Fresh => Shape::Fresh,
-            Self::Zipf { skew } => Shape::Zipf { skew },
-            Self::Latest { skew } => Shape::Latest { skew },
-            Self::Hotspot { keys, operations } => Shape::Hotspot { keys, operations },
-        }
-    }
-
-    /// The share of the operations that go to key 0, if it is `conflict`. A [`Tape`](crate::tape::Tape) gives the other operations the
-    /// other keys in turn.
-    #[doc(hidden)]
+    /// The share of the operations that go to key 0, if it is `conflict`.
     #[must_use]
-    pub fn conflict_share(self) -> Option<f64> {
-        if let Shape::Conflict { operations } = self.shape() { Some(operations) } else { None }
+    pub const fn conflict_share(self) -> Option<f64> {
+        if let Self::Conflict { operations } = self { Some(operations) } else { None }
     }
 
     /// Checks that there are enough keys for so many generators.
     ///
     /// # Errors
     /// If `conflict` leaves a generator without a key of its own.
-    #[doc(hidden)]
     pub fn check_keys(self, keys: u32, generators: u32) -> Result<(), String> {
         if keys <= generators && self.conflict_share().is_some_and(|share| share < 1.0) {
             return Err(format!(
@@ -106,10 +81,9 @@ impl KeyDistribution {
     }
 
     /// The number of hot keys among `keys`; `None` if it is no hotspot, or one that cannot or need not set any keys apart.
-    #[doc(hidden)]
     #[must_use]
     pub fn hot_keys(self, keys: u32) -> Option<u32> {
-        let Shape::Hotspot { keys: share, operations } = self.shape() else { return None };
+        let Self::Hotspot { keys: share, operations } = self else { return None };
         let is_all_or_nothing = share == operations && (share == 0.0 || share == 1.0);
         (keys > 1 && !is_all_or_nothing).then(|| ((f64::from(keys) * share) as u32).clamp(1, keys - 1))
     }
@@ -131,7 +105,7 @@ impl FromStr for KeyDistribution {
         let parsed = match text.split_once(':') {
             None if text == "uniform" => Some(Self::Uniform),
             None if text == "fresh" => Some(Self::Fresh),
-            None if text == "zipfian" => Some(Self::ZIPFIAN),
+            None if text == "zipfian" => Some(Self::Zipfian),
             None if text == "latest" => Some(Self::Latest { skew: YCSB_SKEW }),
             Some(("zipf", text)) => up_to(SKEW_MAX, text).map(|skew| Self::Zipf { skew }),
             Some(("latest", text)) => up_to(SKEW_MAX, text).map(|skew| Self::Latest { skew }),
@@ -141,7 +115,7 @@ impl FromStr for KeyDistribution {
             Some(("conflict", share)) => share
                 .strip_suffix('%')
                 .map_or_else(|| up_to(1.0, share), |percent| Some(up_to(100.0, percent)? / 100.0))
-                .map(|operations| Self::Hotspot { keys: CONFLICT_KEYS, operations }),
+                .map(|operations| Self::Conflict { operations }),
             _ => None,
         };
         parsed.ok_or_else(|| KeyDistributionError { text: text.to_owned() })
@@ -154,16 +128,16 @@ fn up_to(max: f64, text: &str) -> Option<f64> {
 
 impl fmt::Display for KeyDistribution {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.shape() {
-            Shape::Uniform => write!(f, "uniform"),
-            Shape::Fresh => write!(f, "fresh"),
+        match *self {
+            Self::Uniform => write!(f, "uniform"),
+            Self::Fresh => write!(f, "fresh"),
             // Without rounding, 0.07 would be 7.000000000000001%.
-            Shape::Conflict { operations } => write!(f, "conflict:{}%", (operations * 1e12).round() / 1e10),
-            Shape::Hotspot { keys, operations } => write!(f, "hotspot:{keys}:{operations}"),
-            Shape::Zipfian => write!(f, "zipfian"),
-            Shape::Zipf { skew } => write!(f, "zipf:{skew}"),
-            Shape::Latest { skew: YCSB_SKEW } => write!(f, "latest"),
-            Shape::Latest { skew } => write!(f, "latest:{skew}"),
+            Self::Conflict { operations } => write!(f, "conflict:{}%", (operations * 1e12).round() / 1e10),
+            Self::Hotspot { keys, operations } => write!(f, "hotspot:{keys}:{operations}"),
+            Self::Zipfian => write!(f, "zipfian"),
+            Self::Zipf { skew } => write!(f, "zipf:{skew}"),
+            Self::Latest { skew: YCSB_SKEW } => write!(f, "latest"),
+            Self::Latest { skew } => write!(f, "latest:{skew}"),
         }
     }
 }
@@ -198,16 +172,18 @@ impl KeySampler {
         };
         let uniform =
             Self { keys, ranks: None, scrambled: None, cursor: None, written: None, hot: None, inserted: 0 };
-        match distribution.shape() {
-            Shape::Uniform => uniform,
-            Shape::Fresh => Self { written: Some(0), ..uniform },
-            Shape::Zipfian => Self { scrambled: Some(Scrambled::new()), ..uniform },
-            Shape::Zipf { skew } => Self { ranks: zipf(skew), ..uniform },
-            Shape::Latest { skew } => Self { ranks: zipf(skew), cursor: Some(keys - 1), ..uniform },
-            Shape::Hotspot { operations, .. } => {
+        match distribution {
+            KeyDistribution::Uniform => uniform,
+            KeyDistribution::Fresh => Self { written: Some(0), ..uniform },
+            KeyDistribution::Zipfian => Self { scrambled: Some(Scrambled::new()), ..uniform },
+            KeyDistribution::Zipf { skew } => Self { ranks: zipf(skew), ..uniform },
+            KeyDistribution::Latest { skew } => Self { ranks: zipf(skew), cursor: Some(keys - 1), ..uniform },
+            KeyDistribution::Hotspot { operations, .. } => {
                 Self { hot: distribution.hot_keys(keys).zip(Some(operations)), ..uniform }
             }
-            Shape::Conflict { operations } => Self { hot: (keys > 1).then_some((1, operations)), ..uniform },
+            KeyDistribution::Conflict { operations } => {
+                Self { hot: (keys > 1).then_some((1, operations)), ..uniform }
+            }
         }
     }
 
@@ -431,7 +407,7 @@ mod tests {
         #[test]
         fn every_key_is_in_range(keys in 1..=KEYS_MAX, skew in 0.0..=SKEW_MAX, seed: u64) {
             let mut rng = Pcg64Mcg::seed_from_u64(seed);
-            for distribution in [KeyDistribution::Zipf { skew }, KeyDistribution::Latest { skew }, KeyDistribution::Uniform, KeyDistribution::ZIPFIAN] {
+            for distribution in [KeyDistribution::Zipf { skew }, KeyDistribution::Latest { skew }, KeyDistribution::Uniform, KeyDistribution::Zipfian] {
                 let mut sampler = KeySampler::new(distribution, keys);
                 for writes in [true, false, false] {
                     prop_assert!(sampler.draw(writes, &mut rng) < keys);

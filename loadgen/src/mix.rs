@@ -83,7 +83,6 @@ impl Mix {
     }
 
     /// The same with this share of all operations as deletions, in place of writes; `None` if there are fewer writes, or inserts.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_deletions(self, delete_fraction: f64) -> Option<Self> {
         let fit = Self::of(self.read_fraction, self.modify_fraction, delete_fraction).is_some();
@@ -91,7 +90,6 @@ impl Mix {
     }
 
     /// Share of deletions.
-    #[doc(hidden)]
     #[must_use]
     pub const fn delete_fraction(self) -> f64 {
         self.delete_fraction

@@ -8,7 +8,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use qlab_kernel::Request;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::run::{Job, Moment, Outcome, RunError, Spec, run_job};
+use crate::run::{Moment, Outcome, RunError, Spec, Turns, run};
 use crate::targets::quic::Quic;
 use crate::targets::typed::Typed;
 use crate::targets::voting::Voting;
@@ -31,23 +31,12 @@ pub fn runtime() -> std::io::Result<Runtime> {
     Builder::new_current_thread().enable_all().build()
 }
 
-/// [Runs](crate::run::run) a load, and returns when it has ended.
+/// [Runs](run()) a load, and returns when it has ended. A thread of a model has no runtime.
 pub fn offer(
-    runtime: &Runtime,
-    connections: Connections,
-    spec: &Spec,
-    observe: &mut dyn FnMut(Moment, u64),
-    stop: Pin<&mut dyn Future<Output = ()>>,
-) -> Result<Outcome, RunError> {
-    offer_job(Some(runtime), connections, Job::whole(spec), observe, stop)
-}
-
-/// The same for a job. A thread of a model has no runtime.
-#[doc(hidden)]
-pub fn offer_job(
     runtime: Option<&Runtime>,
     connections: Connections,
-    job: Job<'_>,
+    spec: &Spec,
+    turns: Option<Turns>,
     observe: &mut dyn FnMut(Moment, u64),
     stop: Pin<&mut dyn Future<Output = ()>>,
 ) -> Result<Outcome, RunError> {
@@ -56,8 +45,8 @@ pub fn offer_job(
     let stop = async { _ = stop.next().await };
     let load = async {
         match connections {
-            Connections::Quic(quic) => run_job(quic, job, observe, stop).await,
-            Connections::Voting(voting) => run_job(voting, job, observe, stop).await,
+            Connections::Quic(quic) => run(quic, spec, turns, observe, stop).await,
+            Connections::Voting(voting) => run(voting, spec, turns, observe, stop).await,
             Connections::Typed(typed) => {
                 let (errors, last_reads) = (typed.errors(), typed.last_reads());
                 let observe = |moment, now_ns| {
@@ -66,7 +55,7 @@ pub fn offer_job(
                     }
                     observe(moment, now_ns);
                 };
-                let outcome = run_job(typed, job, observe, stop).await?;
+                let outcome = run(typed, spec, turns, observe, stop).await?;
                 Ok(Outcome { errors: errors.answers(), ..outcome })
             }
         }

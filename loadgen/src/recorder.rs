@@ -6,12 +6,13 @@
 //!
 //! Recording counts as processor time of the load generator; `cargo bench -p qlab-loadgen --bench record` measures it.
 
-pub(crate) mod by_group;
+mod by_group;
 
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
 use self::by_group::GroupRecord;
+pub use self::by_group::Silence;
 use crate::answers::Answers;
 use crate::audit::Tally;
 use crate::mix::Class;
@@ -314,20 +315,17 @@ impl Recorder {
     }
 
     /// The commands that were sent again in these slices of a continuous window.
-    #[doc(hidden)]
     #[must_use]
     pub fn retries(&self, slices: std::ops::Range<usize>) -> u64 {
         self.retries.iter().take(slices.end).skip(slices.start).sum()
     }
 
     /// Records the time in which a connection of the generator had a full congestion window.
-    #[doc(hidden)]
     pub const fn set_congested_ns(&mut self, time_ns: u64) {
         self.congested_ns = time_ns;
     }
 
     /// That time; of several generators, the longest.
-    #[doc(hidden)]
     #[must_use]
     pub const fn congested_ns(&self) -> u64 {
         self.congested_ns
@@ -424,7 +422,6 @@ impl Recorder {
     }
 
     /// The window with the pauses between its turns.
-    #[doc(hidden)]
     #[must_use]
     pub fn span(&self) -> Window {
         self.span_ns
@@ -440,7 +437,6 @@ impl Recorder {
     }
 
     /// Which kinds of operations have succeeded, also outside the window.
-    #[doc(hidden)]
     #[must_use]
     pub const fn tally(&self) -> Tally {
         self.tally

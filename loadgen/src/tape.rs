@@ -83,11 +83,10 @@ impl Tape {
         }
     }
 
-    /// The same arrivals, which come faster during a surge. It must begin after the end of those that were added before.
+    /// The same arrivals, which come faster during the surges. These are in their order, and none overlaps another.
     #[must_use]
-    pub fn with_surge(mut self, surge: Option<Surge>) -> Self {
-        self.surges.extend(surge);
-        self
+    pub fn with_surges(self, surges: Vec<Surge>) -> Self {
+        Self { surges, ..self }
     }
 
     /// The tape for so many generators that take its positions in turn. With `conflict`, they have only key 0 in common, however far one of them is ahead.

@@ -39,19 +39,16 @@ pub trait Target {
     }
 
     /// Whether a session may be valid only at the replica that opened it, until that restarts.
-    #[doc(hidden)]
     fn binds_sessions(&self) -> bool {
         false
     }
 
     /// Most operations that may be outstanding while every key is written or read once.
-    #[doc(hidden)]
     fn sweep_outstanding_max(&self) -> u32 {
         u32::MAX
     }
 
     /// Number of the independent groups among which the keys are divided. Connection n belongs to group n modulo this number.
-    #[doc(hidden)]
     fn groups(&self) -> usize {
         1
     }
@@ -67,11 +64,9 @@ pub trait Target {
     fn redirect(&mut self, link: usize, leader: Option<NodeId>);
 
     /// Every key is written, and the load begins.
-    #[doc(hidden)]
     fn begin_load(&mut self) {}
 
     /// Takes a connection that should go back to this replica once it awaits no answer.
-    #[doc(hidden)]
     fn take_returning(&mut self) -> Option<(usize, NodeId)> {
         None
     }

@@ -26,7 +26,6 @@ pub struct LockLoad {
 }
 
 /// What an operation does if its lock is held.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Acquisition {
     /// It waits in the lock's queue.

@@ -4,7 +4,6 @@ pub(crate) mod booking;
 pub(crate) mod loops;
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::num::NonZeroU64;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -14,14 +13,12 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use qlab_host::process::CLIENT_QUEUE_BYTES;
 use qlab_kernel::{NodeId, Request};
-use qlab_loadgen::internal::{Audit, Job, Object, Portion, Taken, Turns, offer_job};
 use qlab_loadgen::offer::{self, Connections, Prover};
-use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
+use qlab_loadgen::run::{Moment, Outcome, RunError, Spec, Taken, Turns};
 use qlab_loadgen::targets::Reach;
 use qlab_loadgen::targets::quic::Quic;
 use qlab_loadgen::targets::typed::{Errors, Typed};
 use qlab_loadgen::targets::voting::Voting;
-use qlab_loadgen::workload::Acquisition;
 use qlab_node::keys::Credentials;
 use qlab_os::model;
 use qlab_products::contact;
@@ -61,18 +58,8 @@ pub struct Load {
     pub(crate) earlier_connections: usize,
     /// The load.
     pub spec: Spec,
-    /// Its operations that exist for the verdict.
-    pub audit: Audit,
-    /// Its arrivals, if its clients have a site.
-    pub portion: Portion,
     /// The closed loop that it shares with the other generators, if they divide the keys.
     pub(crate) shared_loop: Option<LoopId>,
-    /// The interval for which it gathers them.
-    pub(crate) gather_ns: Option<NonZeroU64>,
-    pub(crate) acquisition: Acquisition,
-    /// It exists in one process only.
-    #[serde(skip)]
-    pub(crate) object: Option<Arc<dyn Object>>,
     /// How its clients notice a failure.
     pub(crate) failover: Failover,
     /// Whether it is offered in turns.
@@ -183,27 +170,18 @@ impl Load {
     /// Offers the load, and returns when it has ended. `observe` is called at each moment with the monotonic time.
     pub fn offer(&self, turns: Turns, observe: Observe<'_>, stop: Stop<'_>) -> anyhow::Result<Outcome> {
         let turns = self.has_turns.then_some(turns);
-        let job = Job {
-            spec: &self.spec,
-            audit: self.audit.clone(),
-            portion: self.portion.clone(),
-            shared_loop: self.shared_loop.map(LoopId::join),
-            gather_ns: self.gather_ns,
-            acquisition: self.acquisition,
-            object: self.object.clone(),
-            turns,
-        };
+        let spec = &Spec { shared_loop: self.shared_loop.map(LoopId::join), ..self.spec.clone() };
         match &self.target {
-            Target::Fleet(contact) => self.offer_fleet(job, contact, observe, stop),
+            Target::Fleet(contact) => self.offer_fleet(spec, turns, contact, observe, stop),
             Target::Outside(contact) | Target::Program(contact, _) => {
-                self.offer_outside(job, contact, None, observe, stop)
+                self.offer_outside(spec, turns, contact, None, observe, stop)
             }
             Target::Running { contact, allowance, preload_writes } => {
                 let writes_max =
                     allowance.writes_max.saturating_add(if self.spec.preload { *preload_writes } else { 0 });
                 let care = Care::of(&contact.system).context("the system is no product")?;
                 let guard = Guard::new(&contact.system, care, Allowance { writes_max, ..allowance.clone() });
-                self.offer_guarded(job, contact, &guard, observe, stop)
+                self.offer_guarded(spec, turns, contact, &guard, observe, stop)
             }
         }
     }
@@ -211,7 +189,8 @@ impl Load {
     /// Also records for how long congestion windows were full, in the window or in each turn.
     fn offer_fleet(
         &self,
-        mut job: Job<'_>,
+        spec: &Spec,
+        turns: Option<Turns>,
         contact: &Contact,
         observe: Observe<'_>,
         stop: Stop<'_>,
@@ -220,7 +199,7 @@ impl Load {
         let _entered = runtime.as_ref().map(Runtime::enter);
         let socket = contact.open_socket()?;
         let meter = socket.congestion_meter();
-        job.turns = job.turns.map(|turns| metered(turns, meter.clone()));
+        let turns = turns.map(|turns| metered(turns, meter.clone()));
         let (mut before_ns, mut congested_ns) = (0, 0);
         let observe = &mut |moment, now_ns| {
             match moment {
@@ -230,7 +209,8 @@ impl Load {
             }
             observe(moment, now_ns);
         };
-        let mut outcome = offer_job(runtime.as_ref(), self.connect(contact, socket)?, job, observe, stop)?;
+        let mut outcome =
+            offer::offer(runtime.as_ref(), self.connect(contact, socket)?, spec, turns, observe, stop)?;
         outcome.recorder.set_congested_ns(congested_ns);
         Ok(outcome)
     }
@@ -238,7 +218,8 @@ impl Load {
     /// Fails if the guard ends the load.
     fn offer_guarded(
         &self,
-        job: Job<'_>,
+        spec: &Spec,
+        turns: Option<Turns>,
         contact: &contact::Contact,
         guard: &Arc<Guard>,
         observe: Observe<'_>,
@@ -259,13 +240,14 @@ impl Load {
                 () = guard.ended() => {}
             }
         };
-        let outcome = self.offer_outside(job, contact, Some(guard.clone()), observe, pin!(stop));
+        let outcome = self.offer_outside(spec, turns, contact, Some(guard.clone()), observe, pin!(stop));
         guard.reason().map_or(outcome, |reason| Err(reason.into()))
     }
 
     fn offer_outside(
         &self,
-        job: Job<'_>,
+        spec: &Spec,
+        turns: Option<Turns>,
         contact: &contact::Contact,
         guard: Option<Arc<Guard>>,
         observe: Observe<'_>,
@@ -277,9 +259,9 @@ impl Load {
             qlab_products::find(system).with_context(|| format!("{system} is no system from outside"))?;
         let connector =
             if let Target::Program(_, clients) = &self.target { Some(clients.clone() as _) } else { None };
-        let typed = Typed::guarded(outsider, contact.clone(), self.connections, guard, connector);
+        let typed = Typed::start(outsider, contact.clone(), self.connections, guard, connector);
         let errors = typed.errors();
-        let outcome = offer_job(Some(runtime), Connections::Typed(typed), job, observe, stop);
+        let outcome = offer::offer(Some(runtime), Connections::Typed(typed), spec, turns, observe, stop);
         let_close(runtime);
         outcome.map_err(|error| explained(error, system, &errors))
     }
@@ -302,7 +284,7 @@ impl Load {
         Ok(match contact.groups.iter().map(of_group).collect() {
             None => {
                 let has_standby = self.failover.has_standby;
-                let mut quic = Quic::start_in_groups(endpoint, nodes, self.connections, reach, has_standby)?;
+                let mut quic = Quic::start(endpoint, nodes, self.connections, reach, has_standby)?;
                 if self.failover.has_keepalive {
                     quic.keep_alive();
                 }
@@ -312,7 +294,7 @@ impl Load {
                 Connections::Quic(quic)
             }
             Some(of_groups) => {
-                let mut voting = Voting::start_in_groups(endpoint, of_groups, self.connections, reach)?;
+                let mut voting = Voting::start(endpoint, of_groups, self.connections, reach)?;
                 voting.introduce_sessions();
                 if self.failover.has_keepalive {
                     voting.keep_alive();

@@ -8,8 +8,7 @@ mod promptness;
 use std::ops::Range;
 
 use qlab_loadgen::answers::Answers;
-use qlab_loadgen::internal::Silence;
-use qlab_loadgen::recorder::{Recorder, Slice};
+use qlab_loadgen::recorder::{Recorder, Silence, Slice};
 use qlab_loadgen::window::Window;
 use qlab_report::internal::{DEGRADED_SHARE, Outage, Recovery};
 use qlab_report::quantiles::is_known;

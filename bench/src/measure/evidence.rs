@@ -7,7 +7,7 @@
 #[cfg(test)]
 mod tests;
 
-use qlab_loadgen::internal::{Check, Tally};
+use qlab_loadgen::audit::{Check, Tally};
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::Recorder;
 use qlab_report::Verdict;

@@ -9,19 +9,16 @@ mod remote;
 mod sited;
 
 use std::net::IpAddr;
-use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
 use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::clock::monotonic_ns;
-use qlab_loadgen::internal::{Audit, Object, Portion, Turns};
 use qlab_loadgen::recorder::Recorder;
-use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
+use qlab_loadgen::run::{Moment, Outcome, RunError, Spec, Turns};
 use qlab_loadgen::share::Share;
 use qlab_loadgen::window::Window;
-use qlab_loadgen::workload::Acquisition;
 use qlab_report::Interference;
 use qlab_timed::packed::Packed;
 use tokio::sync::watch;
@@ -55,13 +52,8 @@ pub struct Generators {
     aheads_ns: Vec<u64>,
     /// The host machine that coordinates turns; `None` if the replicas run on this one.
     coordinator: Option<IpAddr>,
-    /// Their operations that exist for the verdict.
-    pub audit: Audit,
     placement: Option<Placement>,
     faults: Schedule,
-    gather_ns: Option<NonZeroU64>,
-    acquisition: Acquisition,
-    object: Option<Arc<dyn Object>>,
     /// How their clients notice a failure.
     pub(crate) failover: Failover,
 }
@@ -81,19 +73,15 @@ pub struct Loaded {
 
 impl Generators {
     /// Those of a measurement whose host machines have these clocks.
-    pub fn of(trial: &Trial<'_>, clocks: &Clocks, object: Option<Arc<dyn Object>>) -> Self {
+    pub fn of(trial: &Trial<'_>, clocks: &Clocks) -> Self {
         Self {
             connections: trial.point.connections,
             count: trial.point.generators,
             hosts: trial.generator_hosts(),
             aheads_ns: trial.point.generator_places.iter().map(|place| clocks.ahead_ns(*place)).collect(),
             coordinator: trial.coordinator().map(|host| host.address),
-            audit: trial.point.audit(trial.point.warmup(trial.plan.warmup)),
             placement: trial.point.placement.clone(),
             faults: trial.point.faults.clone(),
-            gather_ns: NonZeroU64::new(1000 * trial.point.gather_us),
-            acquisition: trial.point.machine.acquisition,
-            object,
             failover: trial.point.failover(),
         }
     }
@@ -118,12 +106,7 @@ impl Generators {
                 connections: connections(number),
                 earlier_connections: (0..number).map(connections).sum(),
                 spec,
-                audit: self.audit.clone(),
-                portion: Portion::default(),
                 shared_loop,
-                gather_ns: self.gather_ns,
-                acquisition: self.acquisition,
-                object: self.object.clone(),
                 failover: self.failover,
                 has_turns,
             }

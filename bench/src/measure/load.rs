@@ -1,5 +1,6 @@
 //! The load of a measurement, as its generators need it.
 
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use qlab_loadgen::arrivals::{Load as Offered, Surge};
@@ -33,7 +34,7 @@ pub fn spec(trial: &Trial<'_>) -> Spec {
         Load::Capacity(_) | Load::Relative { .. } => unreachable!("a run gives these their rates"),
     };
     let (workload, has_faults) = (point.workload(), !point.faults.is_empty());
-    let mut surges = point.faults.overloads().map(|fault| Surge {
+    let surges = point.faults.overloads().map(|fault| Surge {
         start_ns: nanoseconds(warmup + fault.start),
         length_ns: nanoseconds(fault.duration),
         factor: OVERLOAD,
@@ -50,9 +51,11 @@ pub fn spec(trial: &Trial<'_>) -> Spec {
     Spec {
         client: CLIENT,
         load,
-        surge: surges.next(),
-        later_surges: surges.collect(),
+        surges: surges.collect(),
+        gather_ns: NonZeroU64::new(1000 * point.gather_us),
         workload: workload.operations().service,
+        acquisition: point.machine.acquisition,
+        audit: point.audit(warmup),
         mix: point.mix,
         keys: point.keys,
         key_distribution: point.key_distribution,

@@ -4,9 +4,8 @@
 //! clients of the lost site finish the operations that they have begun, so that these can be judged.
 
 use qlab_loadgen::clock::nanoseconds;
-use qlab_loadgen::internal::Silence;
 use qlab_loadgen::mix::Class;
-use qlab_loadgen::recorder::Recorder;
+use qlab_loadgen::recorder::{Recorder, Silence};
 use qlab_report::Quantiles;
 use qlab_report::internal::{AtSite, SiteLoss};
 use qlab_report::quantiles::samples;

@@ -13,8 +13,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use qlab_loadgen::clock::{monotonic_ns, nanoseconds};
-use qlab_loadgen::internal::{Glance, Joined, Offer, Taken};
-use qlab_loadgen::run::{Moment, Spec};
+use qlab_loadgen::run::{Glance, Joined, Moment, Offer, Spec, Taken};
 use qlab_report::internal::{Noise, Server, Turn};
 use serde::{Deserialize, Serialize};
 

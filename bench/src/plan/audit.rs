@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use qlab_loadgen::audit::Audit;
 use qlab_loadgen::clock::nanoseconds;
-use qlab_loadgen::internal::Audit;
 
 use super::Point;
 

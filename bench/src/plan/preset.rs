@@ -75,7 +75,7 @@ impl Preset {
                 keys: Some(YCSB_RECORDS),
                 key_distribution: Some(match letter {
                     'd' => KeyDistribution::Latest { skew: YCSB_SKEW },
-                    _ => KeyDistribution::ZIPFIAN,
+                    _ => KeyDistribution::Zipfian,
                 }),
                 values: ValueSizes::fixed(YCSB_RECORD_BYTES).ok(),
                 ..Self::of(&name, mix)

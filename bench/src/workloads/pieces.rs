@@ -166,7 +166,7 @@ mod tests {
         let specs = [0, 1].map(|number| spec.clone().shared(Share { number, of: 2 }, started.clone()));
         drop(spec);
         let store = Shared::default();
-        let generator = |spec| run(Memory::new(store.clone(), 2), spec, |_, _| {}, pending());
+        let generator = |spec| run(Memory::new(store.clone(), 2), spec, None, |_, _| {}, pending());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let outcomes = runtime.block_on(async { tokio::join!(generator(&specs[0]), generator(&specs[1])) });
         drop(specs);

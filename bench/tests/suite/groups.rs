@@ -62,8 +62,16 @@ fn verdict_after(between: impl FnOnce(&mut Fleet, &mut Contact, &Path, &Path)) -
         let mut endpoint =
             ClientEndpoint::start(contact.open_socket().unwrap(), client, first, Options::default()).unwrap();
         others.into_iter().for_each(|roster| endpoint.add_group(roster));
-        let quic = Quic::start_in_groups(endpoint, vec![vec![NodeId(0)]; 4], 1, Reach::Near, false).unwrap();
-        offer(&runtime, Connections::Quic(quic), &spec, &mut |_, _| {}, pin!(std::future::pending())).unwrap()
+        let quic = Quic::start(endpoint, vec![vec![NodeId(0)]; 4], 1, Reach::Near, false).unwrap();
+        offer(
+            Some(&runtime),
+            Connections::Quic(quic),
+            &spec,
+            None,
+            &mut |_, _| {},
+            pin!(std::future::pending()),
+        )
+        .unwrap()
     };
     let reading = Spec {
         load: "closed:4".parse().unwrap(),

@@ -33,6 +33,7 @@ const GIVE_UP_MS: u64 = 1000;
 fn config(links: usize, sessions: usize, window: u64) -> DriverConfig {
     DriverConfig {
         client: CLIENT,
+        groups: 1,
         links,
         sessions,
         window,

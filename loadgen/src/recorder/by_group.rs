@@ -104,14 +104,12 @@ impl Recorder {
     }
 
     /// The operations that the busiest of several groups has completed in the window.
-    #[doc(hidden)]
     #[must_use]
     pub fn busiest_group(&self) -> Option<u64> {
         self.groups.iter().map(|group| group.completed).max()
     }
 
     /// The part of the load that a silence concerns, by the operations that were completed in the window.
-    #[doc(hidden)]
     #[must_use]
     pub fn share_of(&self, silence: &Silence) -> f64 {
         let all: u64 = self.groups.iter().map(|group| group.completed).sum();
@@ -121,7 +119,6 @@ impl Recorder {
     }
 
     /// The longest time between two moments in which no group answered, or in which one did not that operations waited for.
-    #[doc(hidden)]
     #[must_use]
     pub fn longest_silence(&self, from_ns: u64, to_ns: u64) -> Silence {
         let between = |ns: u64| (self.window.start_ns + ns).min(to_ns).max(from_ns);

@@ -10,10 +10,8 @@ use super::counted::{self, Reported};
 use super::outcome::RunError;
 use super::spec::Spec;
 use super::stop::Stop;
-use crate::audit::Audit;
 use crate::clock::{monotonic_ns, nanoseconds};
 use crate::driver::{Action, Counters, Driver, DriverConfig};
-use crate::groups::Groups;
 use crate::history::Piece;
 use crate::pace::Pacer;
 use crate::shared_loop::SharedLoop;
@@ -45,16 +43,16 @@ pub(super) struct Shell<T> {
 }
 
 impl<T: Target> Shell<T> {
-    pub(super) fn new(target: T, spec: &Spec, audit: &Audit) -> Result<Self, RunError> {
+    pub(super) fn new(target: T, spec: &Spec) -> Result<Self, RunError> {
         // With contexts, the generators take the positions by their keys, not in turn.
         let in_turn = if spec.contexts { 1 } else { spec.share.of };
         let tape =
             Tape::draw(spec.load, spec.mix, spec.key_distribution, spec.keys, spec.tape_entries(), spec.seed)
                 .shared_by(in_turn)
-                .with_surge(spec.surge);
-        let tape = spec.later_surges.iter().copied().map(Some).fold(tape, Tape::with_surge);
+                .with_surges(spec.surges.clone());
         let config = DriverConfig {
             client: spec.client,
+            groups: target.groups(),
             links: target.links(),
             sessions: spec.sessions * target.groups(),
             window: spec.window,
@@ -71,8 +69,8 @@ impl<T: Target> Shell<T> {
             seed: spec.seed,
             entropy: spec.entropy,
         };
-        let mut driver = Driver::of_groups(config, spec.load, tape, Groups::new(target.groups()));
-        driver.audit(audit.clone(), spec.warmup + spec.measure + spec.cooldown);
+        let mut driver = Driver::new(config, spec.load, tape);
+        driver.audit(spec.audit.clone(), spec.warmup + spec.measure + spec.cooldown);
         driver.delete(spec.mix);
         driver.expect_slowdown(spec.slowdown);
         driver.track(spec.tracked_one_in);

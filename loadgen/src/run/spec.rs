@@ -1,5 +1,7 @@
 //! The parameters of a run.
 
+use std::num::NonZeroU64;
+use std::sync::Arc;
 use std::time::Duration;
 
 use qlab_kernel::limits::{SESSION_WINDOW, SESSIONS_CEILING};
@@ -9,13 +11,17 @@ use tokio::sync::watch;
 
 use super::outcome::RunError;
 use crate::arrivals::{Load, Surge};
+use crate::audit::Audit;
 use crate::history::{HISTORY_OPERATIONS_MAX, Piece};
 use crate::keys::{KEYS_MAX, KeyDistribution};
 use crate::mix::Mix;
+use crate::object::Object;
+use crate::portion::Portion;
 use crate::share::Share;
+use crate::shared_loop::SharedLoop;
 use crate::tape::TAPE_ENTRIES_MAX;
 use crate::values::{ValueSizes, stream_seed};
-use crate::workload::Workload;
+use crate::workload::{Acquisition, Workload};
 
 /// The tape of a closed loop in a simulation, whose slow cores answer few operations. Drawing the usual one
 /// would take longer than the load.
@@ -28,13 +34,19 @@ pub struct Spec {
     pub client: u16,
     /// How load is offered.
     pub load: Load,
-    /// A time with more load; `None` in a closed loop.
-    pub surge: Option<Surge>,
-    /// Further such times, in their order. None overlaps another.
-    #[serde(default)]
-    pub later_surges: Vec<Surge>,
+    /// Times with more load, in their order; none in a closed loop. None overlaps another.
+    pub surges: Vec<Surge>,
+    /// The interval for which an open loop gathers arrivals; `None` to send each when it is due.
+    pub gather_ns: Option<NonZeroU64>,
     /// The service that operations use.
     pub workload: Workload,
+    /// What an operation on locks does if its lock is held.
+    pub acquisition: Acquisition,
+    /// The replicated object that takes all operations; `None` for a load on keys. It exists in one process only.
+    #[serde(skip)]
+    pub object: Option<Arc<dyn Object>>,
+    /// The operations that exist for the verdict.
+    pub audit: Audit,
     /// Shares of reads and writes, for a store.
     pub mix: Mix,
     /// Number of keys, 1 to [`KEYS_MAX`].
@@ -90,6 +102,11 @@ pub struct Spec {
     pub first_value_id: u64,
     /// The part of the load that this generator offers.
     pub share: Share,
+    /// The arrivals that this generator takes.
+    pub portion: Portion,
+    /// The closed loop that it shares with the other generators of its process; `None` if the loop is its own.
+    #[serde(skip)]
+    pub shared_loop: Option<Arc<SharedLoop>>,
     /// When the load begins, by the monotonic clock. The caller sends this time once all generators that share the load are ready.
     /// `None` for a generator that begins as soon as it can.
     #[serde(skip)]
@@ -102,15 +119,18 @@ pub struct Spec {
     pub history_taker: Option<Sender<Piece>>,
 }
 
-/// The defaults of `qlab run`.
+/// The defaults of `qlab run`, without an audit.
 impl Default for Spec {
     fn default() -> Self {
         Self {
             client: 0,
             load: Load::Closed { outstanding: 64 },
-            surge: None,
-            later_surges: Vec::new(),
+            surges: Vec::new(),
+            gather_ns: None,
             workload: Workload::Store,
+            acquisition: Acquisition::Queue,
+            object: None,
+            audit: Audit::default(),
             mix: Mix::reads(0.0).expect("0 is a valid fraction"),
             keys: 10_000,
             key_distribution: KeyDistribution::Uniform,
@@ -136,6 +156,8 @@ impl Default for Spec {
             entropy: 0,
             first_value_id: 1,
             share: Share::WHOLE,
+            portion: Portion::default(),
+            shared_loop: None,
             start: None,
             history_operations_max: HISTORY_OPERATIONS_MAX,
             history_taker: None,

@@ -37,24 +37,15 @@ pub struct Quic {
 }
 
 impl Quic {
-    /// Starts `links` connections to `replicas`, at least one, in the current runtime. The endpoint's queue must hold what the
-    /// windows of one connection's sessions allow: a request that finds the queue full is lost until its timeout.
+    /// Starts `clients` connections to each of the endpoint's groups, in the current runtime. The groups have equally many `replicas`. With
+    /// `has_standby`, a client also keeps a connection to every other replica, to change to it at once.
+    ///
+    /// The endpoint's queue must hold what the windows of one connection's sessions allow: a request that finds the queue full is lost
+    /// until its timeout.
     ///
     /// # Panics
     /// If there is no replica.
     pub fn start(
-        endpoint: ClientEndpoint,
-        replicas: Vec<NodeId>,
-        links: usize,
-        reach: Reach,
-    ) -> io::Result<Self> {
-        Self::start_in_groups(endpoint, vec![replicas], links, reach, false)
-    }
-
-    /// The same with `clients` connections to each of the endpoint's groups, which have equally many replicas. With `has_standby`, a client
-    /// also keeps a connection to every other replica, to change to it at once.
-    #[doc(hidden)]
-    pub fn start_in_groups(
         endpoint: ClientEndpoint,
         replicas: Vec<Vec<NodeId>>,
         clients: usize,
@@ -72,13 +63,11 @@ impl Quic {
 
     /// Leaves a replica that acknowledges nothing, without waiting for a timeout. That begins with the load:
     /// a move can lose the outcomes of writes, and without those of the first writes there is no run.
-    #[doc(hidden)]
     pub const fn keep_alive(&mut self) {
         self.keeps_alive = true;
     }
 
     /// Lets each client go back to its first replica once that serves again. Needs standby connections.
-    #[doc(hidden)]
     pub fn return_home(&mut self) {
         if let Some(standby) = &mut self.standby {
             standby.keep_homes();

@@ -45,7 +45,6 @@ pub struct Typed {
 }
 
 /// Opens connections in place of a system's own client.
-#[doc(hidden)]
 pub trait Connector: Debug + Send + Sync + RefUnwindSafe {
     /// Opens one.
     fn connect(self: Arc<Self>, contact: Arc<Contact>) -> Pending<Arc<dyn Client>>;
@@ -102,19 +101,13 @@ impl LastReads {
 }
 
 impl Typed {
-    /// Starts `links` connections in the current runtime.
+    /// Starts `links` connections in the current runtime. A `guard` protects a cluster that already runs, and a `connector` replaces the
+    /// system's own client.
     ///
     /// # Panics
     /// If there is no endpoint.
     #[must_use]
-    pub fn start(outsider: &'static Outsider, contact: Contact, links: usize) -> Self {
-        Self::guarded(outsider, contact, links, None, None)
-    }
-
-    /// The same with a guard for a cluster that already runs, or with another client.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn guarded(
+    pub fn start(
         outsider: &'static Outsider,
         contact: Contact,
         links: usize,

@@ -132,27 +132,10 @@ impl Bundle {
 }
 
 impl<P: Prove> Voting<P> {
-    /// Starts `links` bundles of connections to the replicas, in the current runtime. `votes` decides which answers count. For the
-    /// endpoint's queue see [`Quic::start`](super::quic::Quic::start).
-    pub fn start(endpoint: ClientEndpoint, votes: Votes, links: usize, prover: P) -> io::Result<Self> {
-        Self::start_with_reach(endpoint, votes, links, prover, Reach::Near)
-    }
-
-    /// The same for replicas that may be distant.
-    #[doc(hidden)]
-    pub fn start_with_reach(
-        endpoint: ClientEndpoint,
-        votes: Votes,
-        links: usize,
-        prover: P,
-        reach: Reach,
-    ) -> io::Result<Self> {
-        Self::start_in_groups(endpoint, vec![(votes, prover)], links, reach)
-    }
-
-    /// The same with `clients` bundles to each of the endpoint's groups, which have equally many replicas.
-    #[doc(hidden)]
-    pub fn start_in_groups(
+    /// Starts `clients` bundles of connections to each of the endpoint's groups, in the current runtime. The groups have equally many
+    /// replicas, and each has the votes that decide which answers count. For the endpoint's queue see
+    /// [`Quic::start`](super::quic::Quic::start).
+    pub fn start(
         endpoint: ClientEndpoint,
         of_groups: Vec<(Votes, P)>,
         clients: usize,
@@ -195,20 +178,17 @@ impl<P: Prove> Voting<P> {
     }
 
     /// Leaves a replica that acknowledges nothing, without waiting for a timeout.
-    #[doc(hidden)]
     pub fn keep_alive(&mut self) {
         self.links.connections.keep_alive();
     }
 
     /// Sends backups an [`Introduction`] in place of the first request of a session, and asks each replica for
     /// its primary when it connects.
-    #[doc(hidden)]
     pub const fn introduce_sessions(&mut self) {
         self.introduces = true;
     }
 
     /// Lets all but f + 1 replicas withhold their answers under load.
-    #[doc(hidden)]
     pub fn choose_responders(&mut self) {
         self.by_group.iter_mut().for_each(|group| _ = group.responders.get_or_insert_default());
     }

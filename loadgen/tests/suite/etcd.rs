@@ -32,7 +32,7 @@ impl Drop for KillOnDrop {
 /// Two connections to the leader among these members.
 fn connect(members: Vec<SocketAddr>) -> Typed {
     let contact = Contact { endpoints: members.into_iter().map(Into::into).collect(), ..Contact::default() };
-    Typed::start(&ETCD, contact, 2)
+    Typed::start(&ETCD, contact, 2, None, None)
 }
 
 fn free_address() -> SocketAddr {
@@ -66,7 +66,7 @@ async fn every_kind_of_operation_works_and_reads_see_the_last_write() {
         timeout: Duration::from_secs(5),
         ..spec("closed:32")
     };
-    let outcome = run(connect(vec![client]), &spec, |_, _| {}, pending()).await.unwrap();
+    let outcome = run(connect(vec![client]), &spec, None, |_, _| {}, pending()).await.unwrap();
     assert!(outcome.verified);
     assert_eq!((outcome.counters.unknown, outcome.counters.errors, outcome.counters.foreign), (0, 0, 0));
     let modified = outcome.recorder.class(Class::ReadModifyWrite);
@@ -126,7 +126,7 @@ impl Members {
 }
 
 /// Waits until an event of this kind has arrived for each of two connections.
-async fn await_both(etcd: &mut Etcd, is_wanted: fn(&Event) -> bool) {
+async fn await_both(etcd: &mut Typed, is_wanted: fn(&Event) -> bool) {
     let mut events = Vec::new();
     while events.iter().filter(|event| is_wanted(event)).count() < 2 {
         etcd.receive(&mut events).await;

@@ -55,7 +55,9 @@ fn execute(lease: Duration, deaths_every: Option<u64>, measure: Duration) -> Res
         measure,
         ..spec("closed:16")
     };
-    virtually(async move || run(Memory::new(LockServer::default(), 1), &spec, |_, _| {}, pending()).await)
+    virtually(async move || {
+        run(Memory::new(LockServer::default(), 1), &spec, None, |_, _| {}, pending()).await
+    })
 }
 
 /// The acquisitions of each lock, by token.
@@ -104,7 +106,7 @@ fn preload_and_verification_are_rejected_for_locks() {
     let load = LockLoad { lease: Duration::from_secs(1), deaths_every: None };
     let spec = Spec { workload: Workload::Locks(load), ..Spec::default() };
     let refused = virtually(async move || {
-        run(Memory::new(LockServer::default(), 1), &spec, |_, _| {}, pending()).await
+        run(Memory::new(LockServer::default(), 1), &spec, None, |_, _| {}, pending()).await
     });
     assert!(matches!(refused, Err(RunError::Spec(why)) if why.contains("neither written")));
 }

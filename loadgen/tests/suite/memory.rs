@@ -26,7 +26,7 @@ fn spec(load: &str, mix: &str) -> Spec {
 }
 
 fn execute(spec: Spec) -> Result<Outcome, RunError> {
-    virtually(async move || run(Memory::new(Store::default(), 2), &spec, |_, _| {}, pending()).await)
+    virtually(async move || run(Memory::new(Store::default(), 2), &spec, None, |_, _| {}, pending()).await)
 }
 
 #[test]
@@ -34,7 +34,7 @@ fn an_open_loop_run_offers_its_rate_and_its_history_is_complete() {
     let (outcome, moments) = virtually(async || {
         let (mut moments, target) = (Vec::new(), Memory::new(Store::default(), 2));
         let observe = |moment, at_ns| moments.push((moment, at_ns));
-        (run(target, &spec("open:20000", "a"), observe, pending()).await.unwrap(), moments)
+        (run(target, &spec("open:20000", "a"), None, observe, pending()).await.unwrap(), moments)
     });
     use Moment::{Connected, Drained, MeasureEnd, MeasureStart, Preloaded, Verified};
     let expected = [Connected, Preloaded, MeasureStart, MeasureEnd, Drained, Verified];
@@ -73,7 +73,7 @@ fn generators_that_share_a_load_offer_the_arrivals_of_a_single_one() {
                     begin.send(Some(now_ns + 10_000_000)).unwrap();
                 }
             };
-            async move { run(Memory::new(Store::default(), 2), &spec, observe, pending()).await.unwrap() }
+            async move { run(Memory::new(Store::default(), 2), &spec, None, observe, pending()).await.unwrap() }
         };
         tokio::join!(generator(0), generator(1))
     });
@@ -187,7 +187,7 @@ fn execute_and_stop(
             sleep_until(monotonic_ns() + 125_000_000).await;
         };
         let began_ns = monotonic_ns();
-        let outcome = run(target, &spec, observe, stop).await;
+        let outcome = run(target, &spec, None, observe, stop).await;
         assert!(monotonic_ns() - began_ns < STOP_NS_MAX, "the run ends soon after the stop");
         outcome
     })
@@ -236,7 +236,8 @@ fn start_slowly(up_max: usize, connect_timeout: Duration) -> Result<Outcome, Run
     let spec = Spec { sessions: 25, connect_timeout, ..spec("closed:25", "a") };
     virtually(async move || {
         let memory = Memory::new(Store::default(), 25);
-        run(SlowStart { memory, next_ns: monotonic_ns(), up: 0, up_max }, &spec, |_, _| {}, pending()).await
+        run(SlowStart { memory, next_ns: monotonic_ns(), up: 0, up_max }, &spec, None, |_, _| {}, pending())
+            .await
     })
 }
 

@@ -76,8 +76,9 @@ fn execute(load: &str, observe: fn(Moment, &Control)) -> Outcome {
     let spec = Spec { timeout: Duration::from_millis(500), ..spec(load) };
     virtually(async move || {
         let client = replicas::start(REPLICAS, Cluster { store: Store::default(), control: control.clone() });
-        let target = Quic::start(client, (0..REPLICAS).map(NodeId).collect(), 3, Reach::Near).unwrap();
-        run(target, &spec, |moment, _| observe(moment, &control), pending()).await.unwrap()
+        let target =
+            Quic::start(client, vec![(0..REPLICAS).map(NodeId).collect()], 3, Reach::Near, false).unwrap();
+        run(target, &spec, None, |moment, _| observe(moment, &control), pending()).await.unwrap()
     })
 }
 

@@ -11,6 +11,7 @@ use qlab_kernel::client::{AnswerBody, AnswerBuilder, answers, split_request};
 use qlab_kernel::{NodeId, Outcome as Written, Refusal, Request, SessionId, Time};
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::run::{Moment, Outcome, Spec, run};
+use qlab_loadgen::targets::Reach;
 use qlab_loadgen::targets::memory::{Engine, Store};
 use qlab_loadgen::targets::voting::Voting;
 use qlab_machines::answers::Frames;
@@ -242,7 +243,7 @@ fn execute(spec: Spec, prepare: fn(&mut State), observe: fn(Moment, &mut State))
     virtually(async move || {
         let client = replicas::start(REPLICAS, cluster.clone());
         let votes = Votes::new(REPLICAS.into(), MATCHING);
-        let mut target = Voting::start(client, votes, 2, prove).unwrap();
+        let mut target = Voting::start(client, vec![(votes, prove)], 2, Reach::Near).unwrap();
         if cluster.0.lock().unwrap().chooses_responders {
             target.choose_responders();
         }
@@ -250,7 +251,7 @@ fn execute(spec: Spec, prepare: fn(&mut State), observe: fn(Moment, &mut State))
             target.introduce_sessions();
         }
         let observe = |moment, _| observe(moment, &mut cluster.0.lock().unwrap());
-        let outcome = run(target, &spec, observe, pending()).await.unwrap();
+        let outcome = run(target, &spec, None, observe, pending()).await.unwrap();
         (outcome, std::mem::take(&mut *cluster.0.lock().unwrap()))
     })
 }

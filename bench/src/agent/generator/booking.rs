@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
 
-use qlab_loadgen::internal::{Offer, Taken, Turns};
+use qlab_loadgen::run::{Offer, Taken, Turns};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 

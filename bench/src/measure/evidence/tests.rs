@@ -6,8 +6,7 @@ use std::time::Duration;
 use qlab_host::control::Status;
 use qlab_kernel::command::TAKEN;
 use qlab_kernel::{Index, Outcome, Request};
-use qlab_loadgen::internal::{Job, run_job};
-use qlab_loadgen::run::Spec;
+use qlab_loadgen::run::{Spec, run};
 use qlab_loadgen::targets::memory::{Engine, Memory, Store};
 use qlab_loadgen::values::value_id;
 use qlab_machines::answers::outcomes_bytes;
@@ -53,9 +52,9 @@ fn verdicts<E: Engine>(cell: &str, engine: impl Fn() -> E) -> [Verdict; 2] {
     };
     let runtime = qlab_loadgen::offer::runtime().unwrap();
     [None, Some(point.audit(Duration::ZERO))].map(|audit| {
-        let job = Job { audit: audit.clone().unwrap_or_default(), ..Job::whole(&spec) };
+        let spec = Spec { audit: audit.clone().unwrap_or_default(), ..spec.clone() };
         let mut outcome =
-            runtime.block_on(run_job(Memory::new(engine(), 1), job, |_, _| {}, pending())).unwrap();
+            runtime.block_on(run(Memory::new(engine(), 1), &spec, None, |_, _| {}, pending())).unwrap();
         let check = point.workload().check(Setting { generators: 1, is_one_host: true }).unwrap();
         let mut judgement = check.finish(&mut outcome, &mut One).unwrap().judgement;
         if audit.is_some() {

@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use qlab_loadgen::clock::{monotonic_ns, nanoseconds};
-use qlab_loadgen::internal::{Joined, Offer, Taken, Turns};
-use qlab_loadgen::run::{Moment, Spec};
+use qlab_loadgen::run::{Joined, Moment, Offer, Spec, Taken, Turns};
 use qlab_os::thread::JoinHandle;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::watch;

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use qlab_loadgen::history::Piece;
-use qlab_loadgen::internal::Taken;
-use qlab_loadgen::run::{Moment, Outcome, RunError};
+use qlab_loadgen::run::{Moment, Outcome, RunError, Taken};
 use qlab_loadgen::share::Share;
 use qlab_report::Interference;
 use qlab_report::internal::Sampled;

@@ -5,7 +5,7 @@
 
 use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::clock::nanoseconds;
-use qlab_loadgen::internal::Portion;
+use qlab_loadgen::portion::Portion;
 use qlab_loadgen::run::Spec;
 
 use crate::agent::generator::{Load, Target};
@@ -23,7 +23,7 @@ pub(super) fn place(loads: &mut [Load], whole: &Spec, placement: &Placement, fau
         let losses =
             faults.losses().filter(|(_, site)| placement.clients_at(site).contains(&(number % sites)));
         let at_ns = |time| nanoseconds(whole.warmup + time);
-        load.portion = Portion {
+        load.spec.portion = Portion {
             lots: Some(before(number)..before(number + 1)),
             absent_ns: losses.map(|(fault, _)| at_ns(fault.start)..at_ns(fault.end())).collect(),
         };
@@ -33,7 +33,7 @@ pub(super) fn place(loads: &mut [Load], whole: &Spec, placement: &Placement, fau
             whole.keys as usize + (whole.history_operations_max as f64 * shares[number]) as usize;
         if let Offered::Closed { outstanding } = whole.load {
             // Near sites get ahead of far ones. With positions in turn, `conflict` still gives them different keys.
-            load.portion.lots = None;
+            load.spec.portion.lots = None;
             load.spec.load =
                 Offered::Closed { outstanding: apportion(outstanding as usize, &shares)[number] as u32 };
         }

@@ -10,7 +10,7 @@
 //! Requests are sampled, so the part can be too long by the time between two traced ones. A request that waits at one replica and is then
 //! answered by another counts from its arrival at the second.
 
-use qlab_loadgen::internal::Silence;
+use qlab_loadgen::recorder::Silence;
 
 use super::causes::Way;
 

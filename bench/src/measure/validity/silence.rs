@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use qlab_loadgen::internal::Silence;
+use qlab_loadgen::recorder::Silence;
 use qlab_report::{Cell, Reason};
 
 use super::{Facts, SAMPLES_MIN, undisturbed};

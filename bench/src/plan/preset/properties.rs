@@ -128,7 +128,7 @@ impl<'a> Properties<'a> {
         match &*self.text("requestdistribution").unwrap_or("uniform").to_lowercase() {
             "uniform" => Ok(KeyDistribution::Uniform),
             "latest" if mix.insert_fraction() > 0.0 => Ok(KeyDistribution::Latest { skew: YCSB_SKEW }),
-            "zipfian" => Ok(KeyDistribution::ZIPFIAN),
+            "zipfian" => Ok(KeyDistribution::Zipfian),
             // Without inserts, the latest keys stay the same. YCSB does not hash their ranks.
             "latest" => Ok(KeyDistribution::Zipf { skew: YCSB_SKEW }),
             "hotspot" => Ok(KeyDistribution::Hotspot {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use qlab_causality::context::version_of;
 use qlab_gossip::kv::objects::ObjectKind;
-use qlab_loadgen::internal::Object;
+use qlab_loadgen::object::Object;
 use qlab_loadgen::run::Outcome;
 use qlab_report::Verdict;
 use qlab_system::Eventual;

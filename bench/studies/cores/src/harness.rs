@@ -267,6 +267,7 @@ fn client(kind: Keys, Load { keys, outstanding, read_fraction }: Load) -> Driver
         if kind == Keys::WriteOnce { KeyDistribution::Fresh } else { KeyDistribution::Uniform };
     let config = DriverConfig {
         client: 0,
+        groups: 1,
         links: LINKS,
         sessions: LINKS,
         window: SESSION_WINDOW,

@@ -16,7 +16,7 @@ impl Divided {
     fn open(load: &str) -> Self {
         let (load, config) = (load.parse().unwrap(), config(2 * GROUPS, 2 * GROUPS, 512));
         let tape = Tape::draw(load, "0".parse().unwrap(), KeyDistribution::Uniform, config.keys, 10_000, 7);
-        let world = World::new(Driver::of_groups(config, load, tape, Groups::new(GROUPS)));
+        let world = World::new(Driver::new(DriverConfig { groups: GROUPS, ..config }, load, tape));
         let mut it = Self { world, stores: Default::default() };
         (0..2 * GROUPS).for_each(|link| it.world.driver.link_up(link));
         it.turn(None);

@@ -4,8 +4,8 @@ use std::collections::HashSet;
 
 use qlab_clocks::sync::Interval;
 use qlab_kernel::eventual::{KeyTag, Version};
+use qlab_loadgen::audit::is_audit_key;
 use qlab_loadgen::history::key_bytes;
-use qlab_loadgen::internal::is_audit_key;
 use qlab_loadgen::recorder::TrackedWrite;
 use qlab_system::Eventual;
 

@@ -9,8 +9,8 @@
 use std::ops::Range;
 
 use hdrhistogram::Histogram;
+use qlab_loadgen::audit::is_audit_key;
 use qlab_loadgen::clock::monotonic_ns;
-use qlab_loadgen::internal::is_audit_key;
 use qlab_loadgen::recorder::LATENCY_NS_MAX;
 use qlab_report::{Convergence, Durability};
 use qlab_system::Eventual;

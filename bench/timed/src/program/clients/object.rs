@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use qlab_gossip::kv::objects::{ObjectKind, Reading};
 use qlab_loadgen::history::key_bytes;
-use qlab_loadgen::internal::Object;
+use qlab_loadgen::object::Object;
 use qlab_products::client::Failure;
 use serde_json::{Value, json};
 
