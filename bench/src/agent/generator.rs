@@ -21,8 +21,9 @@ use qlab_loadgen::targets::typed::{Errors, Typed};
 use qlab_loadgen::targets::voting::Voting;
 use qlab_node::keys::Credentials;
 use qlab_os::model;
+use qlab_products::client::let_close;
 use qlab_products::contact;
-use qlab_products::internal::{Allowance, Care, Guard, let_close};
+use qlab_products::guard::{Allowance, Guard};
 use qlab_timed::packed;
 use qlab_transport::internal::{CongestionMeter, Tuning};
 use qlab_transport::{
@@ -179,8 +180,10 @@ impl Load {
             Target::Running { contact, allowance, preload_writes } => {
                 let writes_max =
                     allowance.writes_max.saturating_add(if self.spec.preload { *preload_writes } else { 0 });
-                let care = Care::of(&contact.system).context("the system is no product")?;
-                let guard = Guard::new(&contact.system, care, Allowance { writes_max, ..allowance.clone() });
+                let product =
+                    qlab_products::find_product(&contact.system).context("the system is no product")?;
+                let guard =
+                    Guard::new(&contact.system, product, Allowance { writes_max, ..allowance.clone() });
                 self.offer_guarded(spec, turns, contact, &guard, observe, stop)
             }
         }

@@ -22,7 +22,6 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use qlab_host::control;
 use qlab_host::internal::Sizing;
-use qlab_products::internal::Care;
 use qlab_products::product::{Member, Site};
 use qlab_timed::effort::{Effort, EffortMeter};
 use qlab_transport::Identity;
@@ -227,9 +226,9 @@ impl Processes {
         let dir = std::path::absolute(self.dir.join(format!("member-{node}")))?;
         fs::create_dir_all(&dir).with_context(|| format!("cannot create the folder {}", dir.display()))?;
         let site = Site { dir: &dir, free_bytes: machine::free_disk_bytes(&dir).unwrap_or_default() };
-        let launch = (Care::of(system).with_context(|| format!("{system} is no product"))?.launch)(
-            member, &site, listen,
-        )
+        let launch = (qlab_products::find_product(system)
+            .with_context(|| format!("{system} is no product"))?
+            .launch)(member, &site, listen)
         .map_err(|reason| anyhow!("cannot start {system}: {reason}"))?;
         for (name, content) in &launch.files {
             let path = dir.join(name);

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
 use anyhow::Context;
-use qlab_products::client::Failure;
+use qlab_products::client::{Failure, let_close};
 use qlab_products::contact::Contact;
-use qlab_products::internal::{Care, Choice, Steward, let_close};
+use qlab_products::product::Product;
+use qlab_products::steward::{Choice, Steward};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
@@ -34,9 +35,9 @@ pub(super) struct Proxy(UnboundedSender<Call>);
 impl Proxy {
     /// The connection is opened with the first call that needs it.
     pub(super) fn start(contact: Contact, member: usize, reports: Sender<Report>) -> anyhow::Result<Self> {
-        let care = Care::of(&contact.system).context("the system is no product")?;
+        let product = qlab_products::find_product(&contact.system).context("the system is no product")?;
         let (runtime, (sender, mut calls)) = (qlab_loadgen::offer::runtime()?, unbounded_channel());
-        let mut connection = Connection { care, contact: Arc::new(contact), member, steward: None };
+        let mut connection = Connection { product, contact: Arc::new(contact), member, steward: None };
         std::thread::spawn(move || {
             runtime.block_on(async move {
                 while let Some(call) = calls.recv().await {
@@ -58,7 +59,7 @@ impl Proxy {
 }
 
 struct Connection {
-    care: &'static Care,
+    product: &'static Product,
     contact: Arc<Contact>,
     member: usize,
     steward: Option<Arc<dyn Steward>>,
@@ -77,7 +78,7 @@ impl Connection {
             Call::Mark(marker) => json!(self.steward().await?.mark(marker.into()).await?),
             Call::Unmark => json!(self.steward().await?.unmark().await?),
             Call::Remove(choice) => json!(self.steward().await?.remove(choice).await?),
-            Call::Meters => match self.care.meters {
+            Call::Meters => match self.product.meters {
                 Some(read) => json!(read(self.contact.clone(), self.member).await?),
                 None => Value::Null,
             },
@@ -87,7 +88,7 @@ impl Connection {
     async fn steward(&mut self) -> Result<Arc<dyn Steward>, Failure> {
         let steward = match self.steward.take() {
             Some(steward) => steward,
-            None => (self.care.open)(self.contact.clone(), self.member).await?,
+            None => (self.product.open)(self.contact.clone(), self.member).await?,
         };
         Ok(self.steward.insert(steward).clone())
     }

@@ -7,8 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use qlab_products::client::{Failure, Pending};
 use qlab_products::contact::Contact;
-use qlab_products::internal::{Care, Choice, Condition, Naming, Reading, Steward, Survey};
-use qlab_products::product::State;
+use qlab_products::meters::Reading;
+use qlab_products::product::Product;
+use qlab_products::steward::{Choice, Condition, Naming, State, Steward, Survey};
 use serde::de::DeserializeOwned;
 
 use crate::agent::steward::Call;
@@ -34,26 +35,26 @@ impl Administration {
         Self { host: trial.generator_hosts().first().cloned(), delay }
     }
 
-    /// See [`Care::open`].
+    /// See [`Product::open`].
     pub(super) fn open(
         &self,
-        care: &Care,
+        product: &Product,
         contact: &Arc<Contact>,
         member: usize,
     ) -> Pending<Arc<dyn Steward>> {
         match &self.host {
-            None => (care.open)(contact.clone(), member),
+            None => (product.open)(contact.clone(), member),
             Some(host) => Box::pin(std::future::ready(Ok(Remote::open(host, contact, member) as _))),
         }
     }
 
-    /// See [`Care::meters`].
+    /// See [`Product::meters`].
     pub(super) fn read_meters(
         &self,
         contact: &Arc<Contact>,
         member: usize,
     ) -> Option<Pending<Option<Reading>>> {
-        let read = Care::of(&contact.system)?.meters?;
+        let read = qlab_products::find_product(&contact.system)?.meters?;
         Some(match &self.host {
             None => read(contact.clone(), member),
             Some(host) => Remote::open(host, contact, member).call(Call::Meters),

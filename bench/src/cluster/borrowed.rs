@@ -25,8 +25,8 @@ use anyhow::{anyhow, bail, ensure};
 use qlab_host::control::Status;
 use qlab_products::client::Failure;
 use qlab_products::contact::Contact;
-use qlab_products::internal::{Condition, Steward};
-use qlab_products::product::{Product, State};
+use qlab_products::product::Product;
+use qlab_products::steward::{Condition, State, Steward};
 use qlab_report::internal::Server;
 
 use self::budget::Budget;

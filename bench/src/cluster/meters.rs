@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use qlab_products::contact::Contact;
-use qlab_products::internal::Reading;
+use qlab_products::meters::Reading;
 use qlab_report::internal::Server;
 
 use super::Caller;

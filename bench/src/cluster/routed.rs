@@ -14,8 +14,8 @@ use qlab_products::client::{Client, Failure, Read};
 use qlab_products::contact::Contact;
 use qlab_products::maelstrom::DATA_DIR;
 use qlab_products::maelstrom::client::Connection;
-use qlab_products::maelstrom::internal::{Asker, Config, Names};
 use qlab_products::maelstrom::router::{Links, NodeState, Router, Streams};
+use qlab_products::maelstrom::{Asker, Config, Names};
 use qlab_products::product::is_on_path;
 use qlab_report::Durability;
 use qlab_timed::effort::{Effort, EffortMeter};
@@ -112,8 +112,7 @@ impl Routed {
             Config::of(&point.options()).map_err(anyhow::Error::msg)?;
         let delay = Duration::from_millis(delay_ms.into());
         let links = Links { delay, ..point.placement.as_ref().map(links).unwrap_or_default() };
-        let router =
-            Router::start_named(count, names, links, trial.seed()).context("cannot start the router")?;
+        let router = Router::start(count, names, links, trial.seed()).context("cannot start the router")?;
         let contact = Contact {
             nearest: point.placement.as_ref().map(|placement| placement.by_distance()[0]),
             ..contact(point, vec![router.address().into(); count])
@@ -164,7 +163,7 @@ impl Routed {
             .with_context(|| format!("cannot start {}", program.display()))?;
         self.nodes[node] = Some(Node { child, is_paused: false, started: Stopwatch::start() });
         let streams = Streams { input: input.into(), output: output.into(), errors: errors.into(), log };
-        Ok(self.router.attach_with_greeting(node, streams, self.greeting())?)
+        Ok(self.router.attach(node, streams, self.greeting())?)
     }
 
     fn greeting(&self) -> Option<serde_json::Value> {

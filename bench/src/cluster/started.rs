@@ -4,12 +4,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use qlab_host::control::Status;
 use qlab_products::client::Failure;
 use qlab_products::contact::Contact;
-use qlab_products::internal::Care;
-use qlab_products::product::{Member, Product, State};
+use qlab_products::product::{Member, Product};
+use qlab_products::steward::State;
 use qlab_report::Interference;
 use qlab_report::internal::Server;
 use qlab_timed::effort::Effort;
@@ -30,7 +30,7 @@ const STATE_TIME_MAX: Duration = Duration::from_secs(1);
 const RESTARTING_STATE_TIME_MAX: Duration = Duration::from_millis(50);
 
 pub(super) struct Started {
-    care: &'static Care,
+    product: &'static Product,
     contact: Arc<Contact>,
     stations: Stations,
     caller: Caller,
@@ -51,7 +51,7 @@ impl Started {
             .map(|node| addresses(&mut stations, node, product.ports))
             .collect::<anyhow::Result<Vec<_>>>()?;
         let mut cluster = Self {
-            care: Care::of(trial.point.system.name()).context("the system is no product")?,
+            product,
             contact: Arc::new(contact(trial.point, addresses.iter().map(|own| own[0].into()).collect())),
             stations,
             caller: Caller::new()?,
@@ -98,7 +98,7 @@ impl Started {
         time_max: Duration,
     ) -> Vec<Result<(u16, State), Failure>> {
         let ask = |node| {
-            let opened = self.administration.open(self.care, &self.contact, node);
+            let opened = self.administration.open(self.product, &self.contact, node);
             async move { Ok((node as u16, opened.await?.state().await?)) }
         };
         self.caller.all(time_max + self.administration.delay, nodes.into_iter().map(ask))

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use anyhow::ensure;
 use clap::Args;
 use qlab_products::client::Failure;
-use qlab_products::internal::Steward;
+use qlab_products::steward::Steward;
 
 use crate::cluster::borrowed::marker::{self, SILENCE_MIN};
 use crate::cluster::borrowed::members::{ANSWER_TIME_MAX, Members, WALK_TIME_MAX};

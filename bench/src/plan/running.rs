@@ -5,8 +5,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use clap::Args;
-use qlab_products::contact::{Access, Contact, Endpoint};
-use qlab_products::internal::{Care, DATABASE};
+use qlab_products::contact::{Access, Contact, DATABASE, Endpoint};
 use qlab_products::product::Product;
 use qlab_products::valkey::VALKEY;
 
@@ -135,7 +134,8 @@ impl RunningArgs {
                 "qlab injects no faults into a cluster that it has not started: leave them out".into()
             );
         }
-        let mut tuning = Care::of(system.name()).into_iter().flat_map(|care| care.tuning);
+        let mut tuning =
+            qlab_products::find_product(system.name()).into_iter().flat_map(|product| product.tuning);
         if let Some(option) =
             tuning.find(|it| plan.points.iter().any(|point| point.own_switches().contains_key(**it)))
         {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use qlab_loadgen::keys::KeyDistribution;
 use qlab_products::Guarantee;
-use qlab_products::maelstrom::internal::Config;
+use qlab_products::maelstrom::Config;
 use qlab_report::Durability;
 
 use super::{Point, System};

@@ -56,7 +56,7 @@ fn tuning_only_adds_its_flags_and_rows_record_it() {
                 number: 0,
                 addresses,
             };
-            launch(&member, &Site { dir: dir.path(), free_bytes: 0 }).unwrap()
+            launch(&member, &Site { dir: dir.path(), free_bytes: 0 }, [127, 0, 0, 1].into()).unwrap()
         });
         let (kept, new): (Vec<_>, Vec<_>) =
             tuned.command.into_iter().partition(|word| usual.command.contains(word));

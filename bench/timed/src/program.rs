@@ -16,7 +16,7 @@ use std::io::{self, Read, Write};
 use std::time::Duration;
 
 use qlab_gossip::kv::objects::ObjectKind;
-use qlab_products::maelstrom::internal::serve;
+use qlab_products::maelstrom::floor::acknowledge;
 use qlab_report::Verdict;
 use serde_json::Value;
 
@@ -130,7 +130,7 @@ impl Requests {
     /// Runs the node that only answers, until its input ends.
     pub fn serve_floor(self, input: &mut dyn Read, output: &mut dyn Write) -> io::Result<()> {
         let mut state = Value::Null;
-        serve(input, output, &mut |request| (self.kind.floor)(&mut state, request))
+        acknowledge(input, output, &mut |request| (self.kind.floor)(&mut state, request))
     }
 
     fn variant(self) -> &'static str {
@@ -171,7 +171,7 @@ mod testing {
     /// The ledger of a workload for nodes `n0`, `n1`, …
     pub(super) fn ledger(name: &str, nodes: usize, has_restarts: bool) -> Box<dyn Ledger> {
         let requests = Requests::find(name).unwrap().unwrap();
-        let nodes = (0..nodes).map(qlab_products::maelstrom::name).collect();
+        let nodes = (0..nodes).map(|node| qlab_products::maelstrom::Names::default().of(node)).collect();
         (requests.kind.ledger)(&Program { requests, nodes, quiet: Duration::ZERO, has_restarts })
     }
 

@@ -7,14 +7,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+
+/// Longest time for closing a session.
+pub(crate) const CLOSE_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// A result that is still to come.
 pub type Pending<T> = Pin<Box<dyn Future<Output = Result<T, Failure>> + Send>>;
 
 /// The results of several puts, each of its own.
-#[doc(hidden)]
 pub type Outcomes = Pin<Box<dyn Future<Output = Vec<Result<(), Failure>>> + Send>>;
 
 /// One connection to a key-value store. Any number of operations may be outstanding while the caller keeps it. Keys are without the
@@ -35,13 +38,11 @@ pub trait Client: Send + Sync {
     }
 
     /// Whether puts that begin together also end together, so that [`put_each`](Self::put_each) delays none of them.
-    #[doc(hidden)]
     fn pipelines(&self) -> bool {
         false
     }
 
     /// A put of each value by itself, in one call. Only a client that [pipelines](Self::pipelines) has it.
-    #[doc(hidden)]
     fn put_each(self: Arc<Self>, pairs: &[(&[u8], &[u8])]) -> Outcomes {
         Box::pin(std::future::ready(vec![
             Err(Failure::Refused("the client has no pipeline".into()));
@@ -159,4 +160,14 @@ impl Drop for Lifetime {
     fn drop(&mut self) {
         self.tasks.iter().for_each(JoinHandle::abort);
     }
+}
+
+/// Lets the connections that were dropped in a runtime close their sessions.
+pub fn let_close(runtime: &Runtime) {
+    let closed = async {
+        while runtime.metrics().num_alive_tasks() > 0 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    let _ = runtime.block_on(async { tokio::time::timeout(CLOSE_TIME_MAX, closed).await });
 }

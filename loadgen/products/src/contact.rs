@@ -10,6 +10,9 @@ use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use serde::{Deserialize, Serialize};
 
+/// The key among [`Contact::options`] that holds the number of Valkey's database.
+pub const DATABASE: &str = "database";
+
 /// The schemes of URLs, and whether they mean TLS.
 const SCHEMES: [(&str, bool); 8] = [
     ("http", false),

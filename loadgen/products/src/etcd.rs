@@ -17,7 +17,6 @@ use qlab_system::{About, Keys, Leader, Options};
 use serde::Deserialize;
 
 use self::client::Connection;
-use crate::internal::Care;
 use crate::outsider::{Guarantee, Members, Outsider, Settings, Setup, read};
 use crate::product::{Launch, Member, Product, Site, is_on_path, words};
 
@@ -48,37 +47,31 @@ pub static ETCD: Outsider = Outsider {
         ports: 2,
         serves_at_leader: true,
         leftover: "every write stays as a revision and counts towards the quota, until the cluster is compacted",
-        launch: |member, site| CARE.launch_without_nat(member, site),
-        administer: |contact, member| CARE.administer(contact, member),
+        limit: "quota",
+        usual_limit_bytes: Some(QUOTA_BYTES_MIN),
+        keeps_history: true,
+        // A revision has a key and a header of its own, and may leave as much of its last page unused as it fills. Large ones also
+        // leave gaps between pages.
+        stored_bytes: |bytes| bytes + bytes / 8 + 128 + (bytes + 128).min(4096),
+        connection_bytes: None,
+        no_space: "database space exceeded",
+        recovery: "To make room, discard the history of all keys: `etcdctl compact REVISION` with the revision that `etcdctl endpoint status \
+                   -w json` shows, then `etcdctl defrag --cluster`, and after an alarm `etcdctl alarm disarm`",
+        tuning: &["snapshot_count", "gc_percent"],
+        meters: Some(|contact, member| {
+            Box::pin(async move { Ok(metrics::Metrics::read(&contact, member).await.reading()) })
+        }),
+        launch,
+        open: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
     }),
     setup,
     connect: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
 };
 
-pub(crate) static CARE: Care = Care {
-    limit: "quota",
-    usual_limit_bytes: Some(QUOTA_BYTES_MIN),
-    keeps_history: true,
-    // A revision has a key and a header of its own, and may leave as much of its last page unused as it fills. Large ones also
-    // leave gaps between pages.
-    stored_bytes: |bytes| bytes + bytes / 8 + 128 + (bytes + 128).min(4096),
-    connection_bytes: None,
-    no_space: "database space exceeded",
-    recovery: "To make room, discard the history of all keys: `etcdctl compact REVISION` with the revision that `etcdctl endpoint status \
-               -w json` shows, then `etcdctl defrag --cluster`, and after an alarm `etcdctl alarm disarm`",
-    tuning: &["snapshot_count", "gc_percent"],
-    meters: Some(|contact, member| {
-        Box::pin(async move { Ok(metrics::Metrics::read(&contact, member).await.reading()) })
-    }),
-    launch,
-    open: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
-};
-
-/// All options of etcd.
-#[doc(hidden)]
+/// The options of etcd.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct FullConfig {
+pub struct Config {
     /// The comparable settings differ from the defaults in the quota: the members may fill half of the free disk, each 2 to 64 GiB.
     settings: Settings,
     /// Entries between two snapshots: `--snapshot-count`, by default 100,000 in versions 3.2 to 3.5. Fewer leave the garbage collector less
@@ -88,21 +81,13 @@ pub struct FullConfig {
     gc_percent: Option<NonZeroU32>,
 }
 
-/// The options of etcd, without those that tune its members.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Config {
-    /// Whether it has the comparable settings or its defaults.
-    pub settings: Settings,
-}
-
 fn setup(options: &Options) -> Result<Setup, String> {
-    read::<FullConfig>(options)?;
+    read::<Config>(options)?;
     Ok(Setup { guarantee: Guarantee::Linearizable, is_synced: true, warmup: Duration::ZERO })
 }
 
 fn launch(member: &Member, site: &Site<'_>, listen: IpAddr) -> Result<Launch, String> {
-    let options: FullConfig = read(&member.options)?;
+    let options: Config = read(&member.options)?;
     let Member { number, addresses, .. } = member;
     let (client, peer) = (addresses[*number][0], addresses[*number][1]);
     let [own_client, own_peer] = [client, peer].map(|it| SocketAddr::new(listen, it.port()));

@@ -8,7 +8,9 @@
 //! |---|---|
 //! | [`client`] | the operations of a client, and the ways in which they fail |
 //! | [`contact`] | what a client must know of a cluster: endpoints, certificates, password, prefix of keys |
-//! | [`product`] | how the members of a product are started, asked for their state, and cleaned |
+//! | [`product`] | how the members of a product are started and reached, and how they run out of space |
+//! | [`steward`], [`meters`] | what a member reports, and the removal of a run's keys; what it has counted |
+//! | [`guard`] | keeps a load within what a cluster that already runs can take |
 //! | [`etcd`], [`zookeeper`], [`valkey`] | the products |
 //! | [`maelstrom`] | any program that speaks Maelstrom's protocol |
 //!
@@ -19,27 +21,22 @@
 pub mod client;
 pub mod contact;
 pub mod etcd;
-#[doc(hidden)]
-pub mod internal;
+pub mod guard;
 pub mod maelstrom;
+pub mod meters;
 mod outsider;
 pub mod product;
+pub mod steward;
 mod stream;
 pub mod valkey;
 pub mod zookeeper;
 
-use self::internal::Care;
-pub use self::outsider::{Guarantee, Members, Outsider, Settings, Setup};
-
-/// Each product, with what protects a cluster of it that already runs.
-const PRODUCTS: [(&Outsider, &Care); 3] =
-    [(&etcd::ETCD, &etcd::CARE), (&zookeeper::ZOOKEEPER, &zookeeper::CARE), (&valkey::VALKEY, &valkey::CARE)];
+pub use self::outsider::{Guarantee, Members, Outsider, Setup};
+use self::product::Product;
 
 /// All systems from outside.
-pub static ALL: [&Outsider; 5] = {
-    let [(etcd, _), (zookeeper, _), (valkey, _)] = PRODUCTS;
-    [etcd, zookeeper, valkey, &maelstrom::PROGRAM, &maelstrom::FLOOR]
-};
+pub static ALL: [&Outsider; 5] =
+    [&etcd::ETCD, &zookeeper::ZOOKEEPER, &valkey::VALKEY, &maelstrom::PROGRAM, &maelstrom::FLOOR];
 
 /// The system from outside with this name.
 #[must_use]
@@ -47,10 +44,8 @@ pub fn find(name: &str) -> Option<&'static Outsider> {
     ALL.into_iter().find(|outsider| outsider.about.name == name)
 }
 
-impl Care {
-    /// That of the product with this name.
-    #[must_use]
-    pub fn of(system: &str) -> Option<&'static Self> {
-        PRODUCTS.into_iter().find(|(product, _)| product.about.name == system).map(|(_, care)| care)
-    }
+/// The product with this name.
+#[must_use]
+pub fn find_product(name: &str) -> Option<&'static Product> {
+    find(name)?.product()
 }

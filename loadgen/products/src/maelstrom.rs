@@ -14,20 +14,13 @@ mod port;
 pub mod router;
 mod services;
 
-/// For the crates of the laboratory only. It may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use super::asker::Asker;
-    pub use super::floor::serve_with as serve;
-    pub use super::names::{Config, Names};
-}
-
 use std::time::{Duration, Instant};
 
 use qlab_system::{About, Keys, Leader, Options};
 
+pub use self::asker::Asker;
 use self::client::Connection;
-use self::names::Names;
+pub use self::names::{Config, Names};
 use crate::outsider::{Guarantee, Members, Outsider, Setup};
 
 /// The variable that names the folder of a node.
@@ -66,12 +59,6 @@ pub static FLOOR: Outsider = Outsider {
 fn setup(options: &Options) -> Result<Setup, String> {
     Names::chosen(options).map_err(|reason| format!("{reason}; arguments belong into --program"))?;
     Ok(Setup { guarantee: Guarantee::Linearizable, is_synced: false, warmup: Duration::ZERO })
-}
-
-/// The default name of the node with this number, which counts from 0.
-#[must_use]
-pub fn name(node: usize) -> String {
-    Names::default().of(node)
 }
 
 #[expect(

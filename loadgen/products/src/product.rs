@@ -1,6 +1,6 @@
-//! How the members of a product are started, asked for their state, and cleaned.
+//! How the members of a product are started and reached, and how they run out of space.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::client::Pending;
 use crate::contact::Contact;
+use crate::meters::Reading;
+use crate::steward::Steward;
 
 /// Longest time for one request of a removal of keys.
 pub(crate) const REMOVAL_STEP_MAX: Duration = Duration::from_secs(20);
@@ -29,11 +31,32 @@ pub struct Product {
     pub serves_at_leader: bool,
     /// What remains in a cluster after the keys of a run are removed.
     pub leftover: &'static str,
-    /// How a member is started on this host machine.
-    pub launch: fn(&Member, &Site<'_>) -> Result<Launch, String>,
-    /// Opens a connection for an administrator to the endpoint with this index.
-    pub administer: fn(Arc<Contact>, usize) -> Pending<Arc<dyn Administrator>>,
+    /// What limits the data of a member, in words.
+    pub limit: &'static str,
+    /// That limit in a cluster with the default settings.
+    pub usual_limit_bytes: Option<u64>,
+    /// Whether a value still takes space after its key was written again or removed.
+    pub keeps_history: bool,
+    /// An upper estimate of the space that a key and a value of so many bytes take.
+    pub stored_bytes: fn(u64) -> u64,
+    /// An estimate of what a connection of the load takes of the limit; `None` if the reported size has no connections and buffers.
+    pub connection_bytes: Option<u64>,
+    /// Part of the error with which a full cluster refuses a write.
+    pub no_space: &'static str,
+    /// What an operator does then, in a sentence.
+    pub recovery: &'static str,
+    /// The options that tune a member when it starts. A cluster that already runs cannot have them.
+    pub tuning: &'static [&'static str],
+    /// Reads the meters of the endpoint with this index, which may not serve them; `None` if the product has none.
+    pub meters: Option<ReadMeters>,
+    /// How a member is started that listens at this address. Behind NAT, the others reach it at another one.
+    pub launch: fn(&Member, &Site<'_>, IpAddr) -> Result<Launch, String>,
+    /// Opens a connection to the endpoint with this index.
+    pub open: fn(Arc<Contact>, usize) -> Pending<Arc<dyn Steward>>,
 }
+
+/// See [`Product::meters`].
+pub type ReadMeters = fn(Arc<Contact>, usize) -> Pending<Option<Reading>>;
 
 /// One member of a new cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -66,31 +89,6 @@ pub struct Launch {
     pub files: Vec<(&'static str, String)>,
     /// Variables of the environment that it must not inherit.
     pub hidden_variables: Vec<String>,
-}
-
-/// A connection for everything but the load.
-pub trait Administrator: Send + Sync {
-    /// The state of the member.
-    fn state(self: Arc<Self>) -> Pending<State>;
-
-    /// Makes the prefix ready for keys, and writes once under it as the load will.
-    fn claim_prefix(self: Arc<Self>) -> Pending<()>;
-
-    /// Removes the keys under the prefix, which is not empty. Returns how many there were.
-    fn remove_keys(self: Arc<Self>) -> Pending<u64>;
-}
-
-/// What a member reports about itself.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct State {
-    /// Whether it leads.
-    pub leads: bool,
-    /// Whether it leads, or follows a leader.
-    pub has_leader: bool,
-    /// Its term; 0 if it reports none. Of two members that claim to lead, the one with the higher term does.
-    pub term: u64,
-    /// The version of its program.
-    pub version: String,
 }
 
 /// Whether a program is on the `PATH`.

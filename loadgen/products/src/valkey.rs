@@ -14,8 +14,7 @@ use serde::Deserialize;
 
 use self::client::Connection;
 use crate::client::Failure;
-use crate::contact::Contact;
-use crate::internal::{Care, DATABASE};
+use crate::contact::{Contact, DATABASE};
 use crate::outsider::{Guarantee, Members, Outsider, Settings, Setup, read};
 use crate::product::{Launch, Member, Product, Site, is_on_path, words};
 
@@ -39,36 +38,30 @@ pub static VALKEY: Outsider = Outsider {
         ports: 1,
         serves_at_leader: true,
         leftover: "every write stays in the append-only files, until they are rewritten",
-        launch: |member, site| CARE.launch_without_nat(member, site),
-        administer: |contact, member| CARE.administer(contact, member),
+        limit: "limit of memory",
+        usual_limit_bytes: None,
+        keeps_history: false,
+        // The allocator rounds up by at most a quarter.
+        stored_bytes: |bytes| bytes + bytes / 4 + 128,
+        // Each of its two links has a buffer of 16 KiB for replies, and its state.
+        connection_bytes: Some(48 << 10),
+        no_space: "OOM ",
+        recovery: "To make room, raise its maxmemory or remove keys",
+        tuning: &["rewrite_min_bytes"],
+        meters: None,
+        launch,
+        open: |contact, member| {
+            Box::pin(async move { Ok(Connection::to_administer(contact, member).await? as _) })
+        },
     }),
     setup,
     connect: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
 };
 
-pub(crate) static CARE: Care = Care {
-    limit: "limit of memory",
-    usual_limit_bytes: None,
-    keeps_history: false,
-    // The allocator rounds up by at most a quarter.
-    stored_bytes: |bytes| bytes + bytes / 4 + 128,
-    // Each of its two links has a buffer of 16 KiB for replies, and its state.
-    connection_bytes: Some(48 << 10),
-    no_space: "OOM ",
-    recovery: "To make room, raise its maxmemory or remove keys",
-    tuning: &["rewrite_min_bytes"],
-    meters: None,
-    launch,
-    open: |contact, member| {
-        Box::pin(async move { Ok(Connection::to_administer(contact, member).await? as _) })
-    },
-};
-
-/// All options of Valkey.
-#[doc(hidden)]
+/// The options of Valkey.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct FullConfig {
+pub struct Config {
     /// With the comparable settings, members sync every write, and a client waits with `WAITAOF` until a majority has. With the defaults,
     /// members keep no log, and the primary answers without waiting for replicas.
     settings: Settings,
@@ -81,42 +74,28 @@ pub struct FullConfig {
     rewrite_min_bytes: Option<NonZeroU64>,
 }
 
-impl Default for FullConfig {
+impl Default for Config {
     fn default() -> Self {
-        let Config { settings, reads, guarantee } = Config::default();
-        Self { settings, reads, guarantee, rewrite_min_bytes: None }
+        Self {
+            settings: Settings::Comparable,
+            reads: Reads::Primary,
+            guarantee: Guarantee::Ordered,
+            rewrite_min_bytes: None,
+        }
     }
-}
-
-/// The options of Valkey, without those that tune its members.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Config {
-    /// Whether it has the comparable settings or its defaults.
-    pub settings: Settings,
-    /// The member that answers reads.
-    pub reads: Reads,
-    /// What the history is checked for.
-    pub guarantee: Guarantee,
 }
 
 /// The member that answers reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Reads {
+pub(crate) enum Reads {
     /// The primary.
     Primary,
     /// A replica, whose state may be stale.
     Replica,
 }
 
-impl Default for Config {
-    fn default() -> Self {
-        Self { settings: Settings::Comparable, reads: Reads::Primary, guarantee: Guarantee::Ordered }
-    }
-}
-
-impl FullConfig {
+impl Config {
     /// The options in a contact, which may also name a database.
     fn of(contact: &Contact) -> Result<Self, Failure> {
         let mut options = contact.options.clone();
@@ -126,7 +105,7 @@ impl FullConfig {
 }
 
 fn setup(options: &Options) -> Result<Setup, String> {
-    let FullConfig { settings, guarantee, rewrite_min_bytes, .. } = read(options)?;
+    let Config { settings, guarantee, rewrite_min_bytes, .. } = read(options)?;
     if settings == Settings::Defaults && rewrite_min_bytes.is_some() {
         return Err("with the default settings, members keep no log: leave out rewrite_min_bytes".into());
     }
@@ -135,7 +114,7 @@ fn setup(options: &Options) -> Result<Setup, String> {
 
 /// The first member is the primary.
 fn launch(member: &Member, site: &Site<'_>, listen: IpAddr) -> Result<Launch, String> {
-    let options: FullConfig = read(&member.options)?;
+    let options: Config = read(&member.options)?;
     let (own, primary) = (member.addresses[member.number][0], member.addresses[0][0]);
     // By default, a primary accepts clients of its own host machine only, and waits 5 s before it sends its state to a replica.
     let mut command = words(&format!(

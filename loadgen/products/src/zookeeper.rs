@@ -16,7 +16,6 @@ use serde::Deserialize;
 
 use self::client::Connection;
 use self::steward::Administration;
-use crate::internal::Care;
 use crate::outsider::{Guarantee, Members, Outsider, Settings, Setup, read};
 use crate::product::{Launch, Member, Product, Site, is_on_path, words};
 
@@ -26,7 +25,7 @@ const DEBIAN_JARS: [&str; 2] = ["/usr/share/java/zookeeper.jar", "/usr/share/jav
 const HOME: &str = "ZOOKEEPER_HOME";
 
 /// The system `zookeeper`.
-pub static ZOOKEEPER: Outsider = Outsider {
+pub(crate) static ZOOKEEPER: Outsider = Outsider {
     about: About {
         name: "zookeeper",
         tolerates: "crashes of fewer than half",
@@ -45,33 +44,27 @@ pub static ZOOKEEPER: Outsider = Outsider {
         ports: 3,
         serves_at_leader: false,
         leftover: "every write stays in the transaction logs, until they are purged",
-        launch: |member, site| CARE.launch_without_nat(member, site),
-        administer: |contact, member| CARE.administer(contact, member),
+        limit: "heap",
+        // That of zkServer.sh.
+        usual_limit_bytes: Some(1000 << 20),
+        keeps_history: false,
+        stored_bytes: |bytes| bytes + 512,
+        connection_bytes: None,
+        no_space: "quota exceeded",
+        recovery: "To make room, remove nodes, or raise its heap or the quota of the path",
+        tuning: &["quick_compiler", "parallel_gc", "worker_threads", "commit_batch_max"],
+        meters: None,
+        launch,
+        open: |contact, member| Box::pin(async move { Ok(Administration::new(contact, member) as _) }),
     }),
     setup,
     connect: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
 };
 
-pub(crate) static CARE: Care = Care {
-    limit: "heap",
-    // That of zkServer.sh.
-    usual_limit_bytes: Some(1000 << 20),
-    keeps_history: false,
-    stored_bytes: |bytes| bytes + 512,
-    connection_bytes: None,
-    no_space: "quota exceeded",
-    recovery: "To make room, remove nodes, or raise its heap or the quota of the path",
-    tuning: &["quick_compiler", "parallel_gc", "worker_threads", "commit_batch_max"],
-    meters: None,
-    launch,
-    open: |contact, member| Box::pin(async move { Ok(Administration::new(contact, member) as _) }),
-};
-
-/// All options of ZooKeeper.
-#[doc(hidden)]
+/// The options of ZooKeeper.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct FullConfig {
+pub struct Config {
     /// With the comparable settings, a client sends `sync` before each read, and members notice a silent leader after 1 s. With the
     /// defaults, a member answers reads from its own state, and notices a silent leader after 10 s.
     settings: Settings,
@@ -90,13 +83,12 @@ pub struct FullConfig {
     commit_batch_max: Option<NonZeroU32>,
 }
 
-impl Default for FullConfig {
+impl Default for Config {
     fn default() -> Self {
-        let Config { settings, guarantee, warmup_ms } = Config::default();
         Self {
-            settings,
-            guarantee,
-            warmup_ms,
+            settings: Settings::Comparable,
+            guarantee: Guarantee::Ordered,
+            warmup_ms: 10_000,
             quick_compiler: false,
             parallel_gc: false,
             worker_threads: None,
@@ -105,26 +97,8 @@ impl Default for FullConfig {
     }
 }
 
-/// The options of ZooKeeper, without those that tune its members.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Config {
-    /// Whether it has the comparable settings or its defaults.
-    pub settings: Settings,
-    /// What the history is checked for.
-    pub guarantee: Guarantee,
-    /// Additional warm-up of members that the laboratory starts.
-    pub warmup_ms: u32,
-}
-
-impl Default for Config {
-    fn default() -> Self {
-        Self { settings: Settings::Comparable, guarantee: Guarantee::Ordered, warmup_ms: 10_000 }
-    }
-}
-
 fn setup(options: &Options) -> Result<Setup, String> {
-    let FullConfig { guarantee, warmup_ms, .. } = read(options)?;
+    let Config { guarantee, warmup_ms, .. } = read(options)?;
     Ok(Setup { guarantee, is_synced: true, warmup: Duration::from_millis(warmup_ms.into()) })
 }
 
@@ -138,7 +112,7 @@ fn class_path() -> Option<String> {
 }
 
 fn launch(member: &Member, site: &Site<'_>, listen: IpAddr) -> Result<Launch, String> {
-    let options: FullConfig = read(&member.options)?;
+    let options: Config = read(&member.options)?;
     let ticks = match options.settings {
         Settings::Comparable => "tickTime=200\ninitLimit=100\nmaxSessionTimeout=40000",
         // Those of zoo_sample.cfg.
@@ -168,7 +142,7 @@ fn launch(member: &Member, site: &Site<'_>, listen: IpAddr) -> Result<Launch, St
 }
 
 /// Flags of Java.
-fn tuning(options: &FullConfig) -> impl Iterator<Item = String> {
+fn tuning(options: &Config) -> impl Iterator<Item = String> {
     let workers =
         |pool| options.worker_threads.map(|count| format!("-Dzookeeper.{pool}.numWorkerThreads={count}"));
     let flags = [

@@ -18,7 +18,7 @@ use qlab_kernel::{NodeId, Request};
 use qlab_products::Outsider;
 use qlab_products::client::{Client, Failure, Pending, Read, in_time};
 use qlab_products::contact::Contact;
-use qlab_products::internal::Guard;
+use qlab_products::guard::Guard;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;

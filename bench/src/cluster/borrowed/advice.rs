@@ -2,7 +2,7 @@
 
 use qlab_products::client::Failure;
 use qlab_products::contact::Contact;
-use qlab_products::internal::Care;
+use qlab_products::product::Product;
 
 /// Advice for the errors that contain these words; the first match counts.
 const ADVICE: [(&str, &str); 22] = [
@@ -36,7 +36,7 @@ const PERMISSION: &str =
     "choose a --key-prefix under which this user may read, write and delete, and in Valkey scan";
 
 /// The error of a member, and on the same line what to do about it.
-pub(super) fn explained(failure: &Failure, contact: &Contact, member: usize, care: &Care) -> String {
+pub(super) fn explained(failure: &Failure, contact: &Contact, member: usize, product: &Product) -> String {
     let (system, reason) = (&contact.system, failure.to_string());
     // A server that has sent an error of its own was reached in the right way.
     let has_answered = !matches!(failure, Failure::Unknown(_))
@@ -44,7 +44,7 @@ pub(super) fn explained(failure: &Failure, contact: &Contact, member: usize, car
     let check = format!("check that {system} serves clients there");
     match ADVICE.iter().find(|(words, _)| reason.contains(words)) {
         Some((_, advice)) => format!("{reason}; {advice}"),
-        None if reason.contains(care.no_space) => format!("{reason}\n{}", care.recovery),
+        None if reason.contains(product.no_space) => format!("{reason}\n{}", product.recovery),
         None if has_answered => format!("{reason}; {check}"),
         None if contact.endpoints[member].is_tls => format!("{reason}; {check}, and {CLIENT_CERTIFICATE}"),
         None => format!("{reason}; {check}, and whether it needs TLS, with --cacert"),

@@ -14,7 +14,9 @@ use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::history::{KEY_BYTES, key_bytes};
 use qlab_loadgen::keys::KeyDistribution;
 use qlab_products::contact::{Contact, Endpoint};
-use qlab_products::internal::{Allowance, Care, Ceiling, STEPS_PER_ROOM, Survey};
+use qlab_products::guard::{Allowance, Ceiling, STEPS_PER_ROOM};
+use qlab_products::product::Product;
+use qlab_products::steward::Survey;
 use qlab_report::numbers::bytes;
 
 use super::examination::Examination;
@@ -59,7 +61,7 @@ pub(super) struct Space {
 pub(super) struct Budget {
     /// By member; `None` if it has no limit.
     pub(super) spaces: Vec<Option<Space>>,
-    care: &'static Care,
+    product: &'static Product,
     /// The space of one write.
     write_bytes: u64,
     /// The space of all connections to a member.
@@ -71,20 +73,20 @@ impl Space {
     fn of(
         survey: &Survey,
         endpoint: &Endpoint,
-        care: &Care,
+        product: &Product,
         running: &Running,
         sent_bytes: Option<u64>,
     ) -> Option<Self> {
         // A member that evicts is always at its limit.
         let reported = survey.limit_bytes.filter(|_| survey.eviction.is_none());
         let known = reported.into_iter().chain(running.quota_bytes).min();
-        let limit = known.or(care.usual_limit_bytes)?;
+        let limit = known.or(product.usual_limit_bytes)?;
         let unseen = limit / 2 + running.ledger.written_bytes.load(Ordering::Relaxed);
         let used = survey.condition.used_bytes.unwrap_or(unseen);
         let mut ceilings = running.ledger.ceilings.lock().unwrap_or_else(PoisonError::into_inner);
         let ceiling = *ceilings.entry(endpoint.to_string()).or_insert(used.midpoint(limit));
         let ceiling = ceiling.min(limit / 100 * FILLED_PERCENT_MAX);
-        let (system, name, size) = (&running.contact.system, care.limit, bytes(limit as f64));
+        let (system, name, size) = (&running.contact.system, product.limit, bytes(limit as f64));
         let assumption = match (known, survey.condition.used_bytes) {
             (Some(_), Some(_)) => None,
             (Some(_), None) => {
@@ -102,7 +104,7 @@ impl Space {
              and at most {FILLED_PERCENT_MAX} %. Choose fewer or smaller writes. {}",
             if known.is_some() { "" } else { " (assumed; --quota states another)" },
             bytes(ceiling as f64),
-            care.recovery
+            product.recovery
         );
         let unfilled = survey.unfilled_backlog_bytes;
         let backlog_bytes = sent_bytes.map_or(unfilled, |sent| sent.min(unfilled));
@@ -133,18 +135,18 @@ impl Budget {
         running: &Running,
         examination: &Examination,
     ) -> anyhow::Result<Self> {
-        let (care, endpoints) = (examination.members.care, &examination.members.contact.endpoints);
-        let (point, write_bytes) = (trial.point, write_bytes(trial.point, running, care));
+        let (product, endpoints) = (examination.members.product, &examination.members.contact.endpoints);
+        let (point, write_bytes) = (trial.point, write_bytes(trial.point, running, product));
         let sent_bytes = operations(trial).map(|operations| {
             let writes = f64::from(point.keys) + operations * (1.0 - point.mix.read_fraction());
             (writes * write_bytes as f64) as u64
         });
-        let space = |(survey, endpoint)| Space::of(survey, endpoint, care, running, sent_bytes);
+        let space = |(survey, endpoint)| Space::of(survey, endpoint, product, running, sent_bytes);
         let spaces = examination.surveys.iter().zip(endpoints).map(space).collect();
         // Each load generator has one connection to find the leader, and one to read its size.
         let connections = u64::from(point.connections + 2 * point.generators) + OWN_CONNECTIONS;
-        let connections_bytes = connections * care.connection_bytes.unwrap_or(0);
-        let budget = Self { spaces, care, write_bytes, connections_bytes };
+        let connections_bytes = connections * product.connection_bytes.unwrap_or(0);
+        let budget = Self { spaces, product, write_bytes, connections_bytes };
         budget.tightest().map_or(Ok(()), |space| budget.check(trial, space))?;
         Ok(budget)
     }
@@ -214,13 +216,13 @@ impl Budget {
             ceilings: self.spaces.iter().map(|space| self.ceiling(space.as_ref()?, point)).collect(),
             write_bytes: self.write_bytes,
         };
-        let preload_writes = if self.care.keeps_history { point.keys.into() } else { 0 };
+        let preload_writes = if self.product.keeps_history { point.keys.into() } else { 0 };
         Target::Running { contact: Box::new(contact.clone()), allowance, preload_writes }
     }
 
     /// The ceiling of the steps at a member; `None` if the load has no steps there.
     fn ceiling(&self, space: &Space, point: &Point) -> Option<Ceiling> {
-        let connection_bytes = self.care.connection_bytes.filter(|_| space.is_reported)?;
+        let connection_bytes = self.product.connection_bytes.filter(|_| space.is_reported)?;
         Some(Ceiling {
             bytes: space.ceiling.saturating_sub(OWN_CONNECTIONS * connection_bytes),
             generators: point.generators,
@@ -237,9 +239,9 @@ impl Budget {
 
     /// The space that a point takes however long its load lasts, in writes: that of its keys, and of copies of values.
     fn fixed_writes(&self, point: &Point) -> u64 {
-        let keys = if point.preloads() || !self.care.keeps_history { point.keys } else { 0 };
+        let keys = if point.preloads() || !self.product.keeps_history { point.keys } else { 0 };
         let copies = match point.load {
-            _ if self.care.keeps_history => REWRITTEN_VALUES,
+            _ if self.product.keeps_history => REWRITTEN_VALUES,
             // Requests and answers wait in the memory that the limit applies to.
             Load::Offered(Offered::Closed { outstanding }) => outstanding.max(SWEEP_OUTSTANDING),
             _ => SWEEP_OUTSTANDING,
@@ -250,7 +252,7 @@ impl Budget {
     /// The writes of an open loop that take further space; 0 for a closed loop, whose rate is unknown.
     fn writes_of_load(&self, trial: &Trial<'_>) -> f64 {
         let point = trial.point;
-        let is_each_new = self.care.keeps_history || point.key_distribution == KeyDistribution::Fresh;
+        let is_each_new = self.product.keeps_history || point.key_distribution == KeyDistribution::Fresh;
         let warmup = point.warmup(trial.plan.warmup);
         let operations = operations(trial).unwrap_or_default();
         let writes = operations * (1.0 - point.mix.read_fraction());
@@ -269,16 +271,16 @@ fn operations(trial: &Trial<'_>) -> Option<f64> {
 
 /// Notes that a measurement has made at most so many writes. That stands in for the size of a history that the cluster does not report.
 pub(crate) fn note_writes(point: &Point, writes: u64) {
-    let care = Care::of(point.system.name()).filter(|care| care.keeps_history);
-    if let Some((running, care)) = point.running.as_ref().zip(care) {
+    let product = qlab_products::find_product(point.system.name()).filter(|product| product.keeps_history);
+    if let Some((running, product)) = point.running.as_ref().zip(product) {
         running
             .ledger
             .written_bytes
-            .fetch_add(writes.saturating_mul(write_bytes(point, running, care)), Ordering::Relaxed);
+            .fetch_add(writes.saturating_mul(write_bytes(point, running, product)), Ordering::Relaxed);
     }
 }
 
-fn write_bytes(point: &Point, running: &Running, care: &Care) -> u64 {
+fn write_bytes(point: &Point, running: &Running, product: &Product) -> u64 {
     let key_bytes = running.contact.prefix.len() + NUMBER_BYTES_MAX + KEY_BYTES;
-    (care.stored_bytes)(key_bytes as u64 + u64::from(point.values.largest()))
+    (product.stored_bytes)(key_bytes as u64 + u64::from(point.values.largest()))
 }

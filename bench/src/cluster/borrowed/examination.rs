@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use qlab_products::client::Failure;
 use qlab_products::contact::Contact;
-use qlab_products::internal::{Steward, Survey};
+use qlab_products::steward::{Steward, Survey};
 use qlab_report::Durability;
 
 use super::members::{Members, is_of_learner};
@@ -99,7 +99,7 @@ impl Examination {
         ensure!(
             !is_full,
             "{system} has no space left, and refuses all writes\n{}",
-            self.members.care.recovery
+            self.members.product.recovery
         );
         Ok(())
     }

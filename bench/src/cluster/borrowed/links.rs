@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
-use qlab_products::internal::Replication;
+use qlab_products::steward::Replication;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Links {

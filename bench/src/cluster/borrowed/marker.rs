@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use qlab_loadgen::history::KEY_BYTES;
-use qlab_products::internal::Choice;
+use qlab_products::steward::Choice;
 
 /// Interval at which a measurement writes its marker again.
 pub(super) const BEAT_INTERVAL: Duration = Duration::from_secs(1);

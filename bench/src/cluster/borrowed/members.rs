@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, anyhow};
-use qlab_products::client::{Failure, Pending};
+use anyhow::anyhow;
+use qlab_products::client::{Failure, Pending, let_close};
 use qlab_products::contact::Contact;
-use qlab_products::internal::{Care, Condition, Steward, let_close};
 use qlab_products::product::Product;
+use qlab_products::steward::{Condition, Steward};
 
 use super::{advice, marker};
 use crate::cluster::Caller;
@@ -30,7 +30,6 @@ const OF_LEARNER: &str = "not supported for learner";
 /// The members at the endpoints of a contact. Each call has a connection of its own.
 pub(crate) struct Members {
     pub(super) product: &'static Product,
-    pub(super) care: &'static Care,
     pub(crate) contact: Arc<Contact>,
     pub(super) caller: Caller,
     pub(super) administration: Administration,
@@ -42,8 +41,7 @@ impl Members {
         contact: Contact,
         administration: Administration,
     ) -> anyhow::Result<Self> {
-        let care = Care::of(&contact.system).context("the system is no product")?;
-        Ok(Self { product, care, contact: Arc::new(contact), caller: Caller::new()?, administration })
+        Ok(Self { product, contact: Arc::new(contact), caller: Caller::new()?, administration })
     }
 
     /// The same members with another prefix.
@@ -63,7 +61,8 @@ impl Members {
         task: impl FnOnce(Arc<dyn Steward>) -> Pending<T> + Clone + Send + 'static,
     ) -> Vec<Result<T, Failure>> {
         let call = |member| {
-            let (opened, task) = (self.administration.open(self.care, &self.contact, member), task.clone());
+            let (opened, task) =
+                (self.administration.open(self.product, &self.contact, member), task.clone());
             async move { task(opened.await?).await }
         };
         let results = self.caller.all(time_max + self.administration.delay, members.into_iter().map(call));
@@ -87,7 +86,7 @@ impl Members {
     /// The error for the user, such as "cannot reach etcd at…".
     pub(crate) fn refusal(&self, member: usize, verb: &str, failure: &Failure) -> anyhow::Error {
         let Contact { system, endpoints, .. } = &*self.contact;
-        let reason = advice::explained(failure, &self.contact, member, self.care);
+        let reason = advice::explained(failure, &self.contact, member, self.product);
         anyhow!("cannot {verb} {system} at {}: {reason}", endpoints[member])
     }
 

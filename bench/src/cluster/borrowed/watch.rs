@@ -6,9 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use qlab_products::client::{Failure, in_time};
+use qlab_products::client::{Failure, in_time, let_close};
 use qlab_products::contact::Contact;
-use qlab_products::internal::{Care, Condition, Steward, let_close};
+use qlab_products::product::Product;
+use qlab_products::steward::{Condition, Steward};
 use qlab_report::numbers::bytes;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -36,7 +37,7 @@ pub(super) struct Watch {
 }
 
 struct Shared {
-    care: &'static Care,
+    product: &'static Product,
     contact: Arc<Contact>,
     administration: Administration,
     /// The condition of each member before the load.
@@ -62,7 +63,7 @@ pub(super) struct Findings {
 impl Watch {
     pub(super) fn start(examination: &Examination, spaces: Vec<Option<Space>>) -> anyhow::Result<Self> {
         let shared = Arc::new(Shared {
-            care: examination.members.care,
+            product: examination.members.product,
             contact: examination.members.contact.clone(),
             administration: examination.members.administration.clone(),
             before: examination.surveys.iter().map(|survey| survey.condition).collect(),
@@ -142,7 +143,7 @@ impl Shared {
     ) -> Result<Arc<dyn Steward>, Failure> {
         match kept {
             Some(steward) => Ok(steward),
-            None => self.administration.open(self.care, &self.contact, member).await,
+            None => self.administration.open(self.product, &self.contact, member).await,
         }
     }
 
@@ -175,7 +176,7 @@ impl Shared {
         if now.is_full {
             found.alarm = Some(format!(
                 "{} has no space left, so qlab stopped at once\n{}",
-                self.contact.system, self.care.recovery
+                self.contact.system, self.product.recovery
             ));
         } else if let Some((space, used)) = self.spaces[member].as_ref().zip(now.used_bytes)
             && used > space.ceiling

@@ -39,7 +39,7 @@ fn declaration(system: &str) -> (&'static str, Vec<String>) {
         "paxos" => ("Config", config("paxos/src/single")),
         "caspaxos" => ("Config", config("paxos/src/cas")),
         "etcd" | "zookeeper" | "valkey" => {
-            ("FullConfig", ["outsider", system].map(|file| format!("loadgen/products/src/{file}.rs")).into())
+            ("Config", ["outsider", system].map(|file| format!("loadgen/products/src/{file}.rs")).into())
         }
         "maelstrom" => ("Config", vec!["loadgen/products/src/maelstrom/names.rs".into()]),
         "abd" | "dynamo" => ("Config", config(&format!("quorum/src/{system}"))),
@@ -52,10 +52,10 @@ fn defaults(system: &str) -> String {
     match system {
         "gossip" => format!("{:#?}", GossipSetup::default()),
         "clock" => format!("{:#?}", ClockSetup::default()),
-        "etcd" => format!("{:#?}", etcd::FullConfig::default()),
-        "zookeeper" => format!("{:#?}", zookeeper::FullConfig::default()),
-        "valkey" => format!("{:#?}", valkey::FullConfig::default()),
-        "maelstrom" => format!("{:#?}", maelstrom::internal::Config::default()),
+        "etcd" => format!("{:#?}", etcd::Config::default()),
+        "zookeeper" => format!("{:#?}", zookeeper::Config::default()),
+        "valkey" => format!("{:#?}", valkey::Config::default()),
+        "maelstrom" => format!("{:#?}", maelstrom::Config::default()),
         _ => with_system!(system, S => format!("{:#?}", <S as Protocol>::Config::default())).unwrap(),
     }
 }

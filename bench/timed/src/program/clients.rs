@@ -16,7 +16,7 @@ use qlab_loadgen::targets::typed::Connector;
 use qlab_loadgen::window::Window;
 use qlab_products::client::{Client, Failure, Lifetime, Pending, Read};
 use qlab_products::contact::Contact;
-use qlab_products::maelstrom::internal::Asker;
+use qlab_products::maelstrom::Asker;
 use qlab_report::numbers::nanoseconds;
 use serde_json::{Value, json};
 

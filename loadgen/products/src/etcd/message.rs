@@ -5,7 +5,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::product::State;
+use crate::steward::State;
 
 /// Bytes before a gRPC message.
 const PREFIX_BYTES: usize = 5;

@@ -6,7 +6,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::client::in_time;
 use crate::contact::Contact;
-use crate::internal::{Reading, Times};
+use crate::meters::{Reading, Times};
 use crate::stream;
 
 /// Longest time for reading the page.

@@ -8,8 +8,8 @@ use super::client::Connection;
 use super::message::{self, Method};
 use super::metrics::Metrics;
 use crate::client::{Client, Failure, Pending, Read, in_time};
-use crate::internal::{Choice, Condition, MARKER, Naming, Steward, Survey};
-use crate::product::{REMOVAL_STEP_MAX, State};
+use crate::product::REMOVAL_STEP_MAX;
+use crate::steward::{Choice, Condition, MARKER, Naming, State, Steward, Survey};
 
 /// Most keys of one listing, and so of one deletion. etcd serves no other write until it has stored all of it.
 const LISTED_KEYS_MAX: u64 = 2000;

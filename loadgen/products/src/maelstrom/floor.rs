@@ -49,8 +49,7 @@ pub fn serve(input: &mut dyn Read, output: &mut dyn Write) -> io::Result<()> {
 }
 
 /// Acknowledges every request until the input ends. `answer` returns the further fields for the body of a request.
-#[doc(hidden)]
-pub fn serve_with(
+pub fn acknowledge(
     input: &mut dyn Read,
     output: &mut dyn Write,
     answer: &mut dyn FnMut(&Value) -> Value,

@@ -75,13 +75,7 @@ type Job = Box<dyn FnOnce(&mut Network) + Send>;
 
 impl Router {
     /// Starts the router for this number of nodes. `seed` chooses the messages that are lost, and the stale answers of services.
-    pub fn start(nodes: usize, links: Links, seed: u64) -> io::Result<Self> {
-        Self::start_named(nodes, Names::default(), links, seed)
-    }
-
-    /// The same with a choice of names. For the crates of the laboratory only.
-    #[doc(hidden)]
-    pub fn start_named(nodes: usize, names: Names, links: Links, seed: u64) -> io::Result<Self> {
+    pub fn start(nodes: usize, names: Names, links: Links, seed: u64) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
         let ((bell, rung), (jobs, to_do)) = (UnixStream::pair()?, mpsc::channel());
@@ -99,19 +93,9 @@ impl Router {
         self.address
     }
 
-    /// Connects a new process of a node, and sends it `init`.
-    pub fn attach(&self, node: usize, streams: Streams) -> io::Result<()> {
-        self.attach_with_greeting(node, streams, None)
-    }
-
-    /// The same with the body of a second request, which the node must answer before it counts as initialised.
-    #[doc(hidden)]
-    pub fn attach_with_greeting(
-        &self,
-        node: usize,
-        streams: Streams,
-        greeting: Option<Value>,
-    ) -> io::Result<()> {
+    /// Connects a new process of a node, and sends it `init`. `greeting` is the body of a second request, which the node must answer
+    /// before it counts as initialised.
+    pub fn attach(&self, node: usize, streams: Streams, greeting: Option<Value>) -> io::Result<()> {
         self.with(move |network| network.attach(node, streams, greeting))?
     }
 
@@ -126,8 +110,7 @@ impl Router {
     }
 
     /// Messages so far that are neither from nor to a client, which Maelstrom counts as those of servers: also lost ones, those of a node
-    /// to itself, and those to and from services. For the crates of the laboratory only.
-    #[doc(hidden)]
+    /// to itself, and those to and from services.
     pub fn messages_between_nodes(&self) -> io::Result<u64> {
         self.with(|network| network.between_nodes)
     }

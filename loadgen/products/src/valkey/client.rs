@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::link::{Link, checked};
 use super::resp::{Commands, Reply};
-use super::{FullConfig, Reads};
+use super::{Config, Reads};
 use crate::client::{Client, Failure, Lifetime, Outcomes, Pending, Read};
 use crate::contact::Contact;
 use crate::outsider::Settings;
@@ -54,7 +54,7 @@ impl Connection {
     pub(super) async fn open(contact: Arc<Contact>, member: usize) -> Result<Arc<Self>, Failure> {
         /// Distributes the connections over the replicas.
         static TURN: AtomicUsize = AtomicUsize::new(0);
-        let config = FullConfig::of(&contact)?;
+        let config = Config::of(&contact)?;
         let others = contact.endpoints.len() - 1;
         let replica = match config.reads {
             Reads::Primary => None,
@@ -80,7 +80,7 @@ impl Connection {
         greeting: Option<&'static str>,
         wait_ms: u64,
     ) -> Result<Arc<Self>, Failure> {
-        let config = FullConfig::of(&contact)?;
+        let config = Config::of(&contact)?;
         let mut lifetime = Lifetime::default();
         let primary = Link::dial(&contact, member, None, &mut lifetime).await?;
         let mut replica = None;

@@ -13,8 +13,7 @@ use tokio::time::Instant;
 
 use super::resp::{Commands, Reply};
 use crate::client::{Failure, Lifetime, in_time};
-use crate::contact::Contact;
-use crate::internal::DATABASE;
+use crate::contact::{Contact, DATABASE};
 use crate::stream::{self, Outbox, Stream, lock};
 
 /// Room for the replies of one read from the stream.

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::FullConfig;
+use super::Config;
 use super::client::{Connection, NO_CAS};
 use super::link::checked;
 use super::resp::{Commands, Reply};
 use crate::client::{Client, Failure, Pending, Read, in_time};
-use crate::internal::{Choice, Condition, MARKER, Naming, Replication, Steward, Survey};
 use crate::outsider::Settings;
-use crate::product::{REMOVAL_STEP_MAX, State, field};
+use crate::product::{REMOVAL_STEP_MAX, field};
+use crate::steward::{Choice, Condition, MARKER, Naming, Replication, State, Steward, Survey};
 
 /// Keys that one step of a scan visits.
 const SCAN_COUNT: &str = "1000";
@@ -154,7 +154,7 @@ impl Connection {
         if is_logged && policy.as_deref() == Some("always") && skips.as_deref() == Some("no") {
             return Ok((Some(true), None));
         }
-        let waits = FullConfig::of(&self.contact)?.settings == Settings::Comparable;
+        let waits = Config::of(&self.contact)?.settings == Settings::Comparable;
         let note = policy.filter(|policy| waits && policy != "always").map(|policy| {
             format!("with appendfsync {policy}, WAITAOF can return before a write is synced: set appendfsync always")
         });

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 
-use super::FullConfig;
+use super::Config;
 use super::session::Field::{Bool, Buffer, Int};
 use super::session::{Answer, Session, take_buffer};
 use crate::client::{Client, Failure, Lifetime, Pending, Read};
@@ -51,7 +51,7 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) async fn open(contact: Arc<Contact>, member: usize) -> Result<Arc<Self>, Failure> {
-        let config: FullConfig = crate::outsider::read(&contact.options).map_err(Failure::Refused)?;
+        let config: Config = crate::outsider::read(&contact.options).map_err(Failure::Refused)?;
         let parent = format!("/{}", contact.prefix.trim_matches('/')).trim_end_matches('/').to_owned();
         let session = Session::open(&contact, member).await?;
         Ok(Arc::new(Self {

@@ -14,9 +14,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use crate::client::{Failure, Lifetime, in_time};
+use crate::client::{CLOSE_TIME_MAX, Failure, Lifetime, in_time};
 use crate::contact::Contact;
-use crate::internal::CLOSE_TIME_MAX;
 use crate::stream::{self, Outbox, lock};
 
 /// The timeout of the session that the client asks for.

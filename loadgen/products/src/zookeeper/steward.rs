@@ -10,8 +10,8 @@ use super::client::Connection;
 use super::session::Session;
 use crate::client::{Client, Failure, Pending, Read, in_time};
 use crate::contact::Contact;
-use crate::internal::{Choice, Condition, Naming, Steward, Survey};
-use crate::product::{REMOVAL_STEP_MAX, State, field};
+use crate::product::{REMOVAL_STEP_MAX, field};
+use crate::steward::{Choice, Condition, Naming, State, Steward, Survey};
 use crate::stream;
 
 /// The longest answer to a command of four letters that is read.

@@ -9,7 +9,8 @@ use std::time::Duration;
 use qlab_products::Outsider;
 use qlab_products::client::Failure;
 use qlab_products::contact::Contact;
-use qlab_products::product::{Product, State};
+use qlab_products::product::Product;
+use qlab_products::steward::State;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -95,9 +96,9 @@ async fn ask(
     member: usize,
     leader: &watch::Sender<Leader>,
 ) -> Result<Infallible, Failure> {
-    let administrator = (product.administer)(contact.clone(), member).await?;
+    let steward = (product.open)(contact.clone(), member).await?;
     loop {
-        let state = administrator.clone().state().await?;
+        let state = steward.clone().state().await?;
         leader.send_if_modified(|leader| leader.note(member, &state));
         sleep(QUESTION_INTERVAL).await;
     }

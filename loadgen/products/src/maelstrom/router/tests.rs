@@ -10,7 +10,7 @@ use crate::maelstrom::now;
 fn started(router: &Router, number: usize) -> BufReader<UnixStream> {
     let ((own, other), (errors, _)) = (UnixStream::pair().unwrap(), UnixStream::pair().unwrap());
     let (input, log) = (other.try_clone().unwrap().into(), File::create("/dev/null").unwrap());
-    router.attach(number, Streams { input, output: other.into(), errors: errors.into(), log }).unwrap();
+    router.attach(number, Streams { input, output: other.into(), errors: errors.into(), log }, None).unwrap();
     let mut node = BufReader::new(own);
     assert_eq!(receive(&mut node)["body"]["node_id"], format!("n{number}"));
     node
@@ -37,7 +37,7 @@ fn send_body(node: &BufReader<UnixStream>, dest: &str, body: &serde_json::Value)
 
 /// Sends messages from the first node to the second one under a condition. Returns the numbers of those that arrive.
 fn arrivals(count: usize, condition: fn(&mut Links)) -> Vec<usize> {
-    let router = Router::start(2, Links::default(), 7).unwrap();
+    let router = Router::start(2, Names::default(), Links::default(), 7).unwrap();
     let (mut first, mut second) = (node(&router, 0), node(&router, 1));
     router.change_links(condition).unwrap();
     (0..count).for_each(|number| send(&first, "n1", number));
@@ -64,7 +64,7 @@ fn links_cut_lose_and_delay_messages() {
 
 #[test]
 fn a_message_between_nodes_may_have_any_body() {
-    let router = Router::start(2, Links::default(), 7).unwrap();
+    let router = Router::start(2, Names::default(), Links::default(), 7).unwrap();
     let (first, mut second) = (node(&router, 0), node(&router, 1));
     for body in
         [json!({}), json!({ "type": { "a": 1 } }), json!([1, 2]), json!("text"), json!(7), json!(null)]
@@ -77,7 +77,7 @@ fn a_message_between_nodes_may_have_any_body() {
 #[test]
 fn messages_wait_in_their_order_until_a_node_has_answered_init_also_after_its_restart() {
     for delay in [Duration::ZERO, Duration::from_nanos(1)] {
-        let router = Router::start(2, Links { delay, ..Links::default() }, 7).unwrap();
+        let router = Router::start(2, Names::default(), Links { delay, ..Links::default() }, 7).unwrap();
         let mut first = node(&router, 0);
         for _life in 0..2 {
             let mut second = started(&router, 1);
@@ -99,7 +99,7 @@ fn messages_wait_in_their_order_until_a_node_has_answered_init_also_after_its_re
 fn messages_of_services_are_delayed_and_lost_both_ways_but_not_cut_off() {
     let delay = Duration::from_millis(40);
     let links = Links { delay, cut: [(0, 1), (1, 0)].into(), ..Links::default() };
-    let router = Router::start(2, links, 7).unwrap();
+    let router = Router::start(2, Names::default(), links, 7).unwrap();
     let (mut first, before, ts) = (node(&router, 0), now(), json!({ "type": "ts", "msg_id": 5 }));
     send_body(&first, "lin-tso", &ts);
     let body = json!({ "type": "ts_ok", "ts": 0, "in_reply_to": 5 });
@@ -115,7 +115,8 @@ fn messages_of_services_are_delayed_and_lost_both_ways_but_not_cut_off() {
 
 #[test]
 fn all_messages_without_a_client_count_as_between_nodes_also_after_a_restart() {
-    let router = Router::start(2, Links { cut: [(0, 1)].into(), ..Links::default() }, 7).unwrap();
+    let router =
+        Router::start(2, Names::default(), Links { cut: [(0, 1)].into(), ..Links::default() }, 7).unwrap();
     for life in 1..=2 {
         let mut first = node(&router, 0);
         writeln!(first.get_ref(), "{}", json!({ "src": "c1", "dest": "n1", "body": {} })).unwrap();
@@ -127,7 +128,7 @@ fn all_messages_without_a_client_count_as_between_nodes_also_after_a_restart() {
 
 #[test]
 fn a_node_may_use_a_service_before_it_answers_init() {
-    let router = Router::start(1, Links::default(), 7).unwrap();
+    let router = Router::start(1, Names::default(), Links::default(), 7).unwrap();
     let mut first = started(&router, 0);
     ["n0", "seq-kv"].iter().for_each(|dest| send(&first, dest, 0));
     assert_eq!(receive(&mut first)["src"], "seq-kv");
@@ -137,7 +138,7 @@ fn a_node_may_use_a_service_before_it_answers_init() {
 
 #[test]
 fn a_service_answers_the_client_whose_request_a_node_has_passed_on() {
-    let router = Router::start(1, Links::default(), 7).unwrap();
+    let router = Router::start(1, Names::default(), Links::default(), 7).unwrap();
     let (mut first, client) = (node(&router, 0), std::net::TcpStream::connect(router.address()).unwrap());
     writeln!(&client, "{}", json!({ "src": "c1", "dest": "n0", "body": { "type": "ts" } })).unwrap();
     let mut request = receive(&mut first);

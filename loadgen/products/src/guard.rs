@@ -1,7 +1,10 @@
 //! Keeps the clients of one load generator within what a cluster that already runs can take.
 //!
 //! A write is counted before it is sent, so no rate and no number of outstanding writes can exceed the budget. Where connections and
-//! buffers take space too, a [gauge](super::gauge) also holds the load to what the member reports.
+//! buffers take space too, a gauge also holds the load to what the member reports.
+
+mod gauge;
+mod stepped;
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,11 +15,12 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until};
 
-use super::Care;
-use super::gauge::{Ceiling, Gauge, Ticket};
-use super::stepped::Stepped;
+pub use self::gauge::{Ceiling, STEPS_PER_ROOM};
+use self::gauge::{Gauge, Ticket};
+use self::stepped::Stepped;
 use crate::client::{Client, Failure, Lifetime, Outcomes, Pending, Read};
 use crate::contact::Contact;
+use crate::product::Product;
 use crate::stream::lock;
 
 /// What one load generator may do.
@@ -42,7 +46,7 @@ pub struct Allowance {
 #[derive(Debug)]
 pub struct Guard {
     system: String,
-    care: &'static Care,
+    product: &'static Product,
     allowance: Allowance,
     spent: Mutex<Spent>,
     /// By member. Each lasts as long as the connections to its member.
@@ -66,10 +70,10 @@ struct Spent {
 impl Guard {
     /// A guard for a cluster of this product, during the first sweep.
     #[must_use]
-    pub fn new(system: &str, care: &'static Care, allowance: Allowance) -> Arc<Self> {
+    pub fn new(system: &str, product: &'static Product, allowance: Allowance) -> Arc<Self> {
         Arc::new(Self {
             system: system.to_owned(),
-            care,
+            product,
             allowance,
             spent: Mutex::default(),
             gauges: Mutex::default(),
@@ -86,7 +90,8 @@ impl Guard {
         member: usize,
         connecting: Pending<Arc<dyn Client>>,
     ) -> Pending<Arc<dyn Client>> {
-        let gauged = self.care.connection_bytes.and_then(|bytes| Some((self.gauge(contact, member)?, bytes)));
+        let gauged =
+            self.product.connection_bytes.and_then(|bytes| Some((self.gauge(contact, member)?, bytes)));
         Box::pin(async move {
             let client = match gauged {
                 None => connecting.await?,
@@ -103,7 +108,7 @@ impl Guard {
     fn gauge(&self, contact: &Arc<Contact>, member: usize) -> Option<Arc<Gauge>> {
         let (ceiling, mut gauges) = (self.allowance.ceilings.get(member)?.as_ref()?, lock(&self.gauges));
         let gauge = gauges.get(&member).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let (open, contact) = (self.care.open, contact.clone());
+            let (open, contact) = (self.product.open, contact.clone());
             Arc::new(Gauge::start(ceiling.clone(), move || open(contact.clone(), member)))
         });
         gauges.insert(member, Arc::downgrade(&gauge));
@@ -111,7 +116,7 @@ impl Guard {
     }
 
     /// Waits for the step of a ticket. Ends the load if there is no room for it.
-    pub(super) async fn await_step(&self, ticket: &Ticket) -> Result<(), Failure> {
+    async fn await_step(&self, ticket: &Ticket) -> Result<(), Failure> {
         match ticket.turn().await {
             Err(Failure::Refused(reason)) => Err(self.end(reason)),
             turn => self.reason().map_or(turn, Err),
@@ -149,7 +154,7 @@ impl Guard {
             return Err(end.clone());
         }
         for key in keys {
-            let takes_space = self.care.keeps_history
+            let takes_space = self.product.keeps_history
                 || key >= &self.allowance.first_new_key[..] && spent.new_keys.insert(key.to_vec());
             spent.writes += u64::from(takes_space);
         }
@@ -162,15 +167,15 @@ impl Guard {
 
     /// So many writes have failed in this way.
     fn note(&self, failure: &Failure, count: u64) {
-        let Self { system, care, spent, .. } = self;
-        if care.keeps_history && matches!(failure, Failure::Busy(_)) {
+        let Self { system, product, spent, .. } = self;
+        if product.keeps_history && matches!(failure, Failure::Busy(_)) {
             // They are counted again when they are sent again.
             lock(spent).writes -= count;
         }
-        if failure.to_string().contains(care.no_space) {
+        if failure.to_string().contains(product.no_space) {
             self.end(format!(
                 "{system} has no space left, so qlab stopped at once: {failure}\n{}",
-                care.recovery
+                product.recovery
             ));
         }
     }
@@ -294,7 +299,7 @@ mod tests {
     /// How many of these writes are sent if two may take space, and the keys before `c` are counted.
     fn sent(system: &str, keys: &str) -> usize {
         let allowance = Allowance { writes_max: 2, first_new_key: b"c".into(), ..Allowance::default() };
-        let guard = Guard::new(system, Care::of(system).unwrap(), allowance);
+        let guard = Guard::new(system, crate::find_product(system).unwrap(), allowance);
         keys.as_bytes().chunks(1).filter(|key| guard.spend([*key].into_iter()).is_ok()).count()
     }
 

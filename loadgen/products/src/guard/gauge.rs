@@ -15,8 +15,8 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::Steward;
 use crate::client::{Failure, Pending, in_time};
+use crate::steward::Steward;
 use crate::stream::lock;
 
 /// The room of a member, in steps. A value can be in the request, the store, the buffer of the log and that of the replicas at once.
