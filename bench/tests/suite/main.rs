@@ -46,6 +46,7 @@ mod stored;
 mod stored_sessions;
 mod sweeps;
 mod tail;
+mod texts;
 mod tidy;
 mod turns;
 mod typed;

@@ -82,7 +82,8 @@ fn plans_hosts_and_matrices_are_read_as_windows_saves_them_and_only_up_to_a_limi
     let clean = preview(dir.path(), command);
     assert_eq!(clean["placement"][1], "replica 1 runs on host right");
     for (name, text) in files {
-        let huge = fs::File::create(dir.path().join(name)).unwrap();
+        fs::write(dir.path().join(name), "#".repeat(2 << 20)).unwrap();
+        let huge = fs::File::options().write(true).open(dir.path().join(name)).unwrap();
         huge.set_len(1 << 40).unwrap();
         qlab_in(dir.path(), command)
             .exits(2)

@@ -8,7 +8,7 @@ use std::io::{BufRead, Read};
 use crate::forms::{Forms, Nesting, ends_line, is_blank};
 
 /// Maximum length of an event in a history file, in bytes: 16 MiB, enough for a list of some million elements.
-pub const EVENT_BYTES_MAX: usize = 16 << 20;
+pub(crate) const EVENT_BYTES_MAX: usize = 16 << 20;
 
 /// The events of a file, one at a time.
 pub(crate) struct Cutter<R> {
@@ -35,10 +35,6 @@ impl<R: BufRead> Cutter<R> {
 
     /// The first byte after blanks and comments, which shows the format.
     pub(crate) fn first_byte(&mut self) -> Result<Option<u8>, String> {
-        let start = self.reader.fill_buf().map_err(|error| cannot_read(&error))?;
-        if start.iter().take(TEXT_PROBE_BYTES).any(|byte| *byte == 0) {
-            return Err(NOT_TEXT.to_owned());
-        }
         loop {
             match self.peek()? {
                 Some(b';') => self.skip_comment()?,
@@ -144,7 +140,6 @@ impl<R: BufRead> Cutter<R> {
         let mut start = Vec::new();
         match (&mut self.reader).take(QUOTED_BYTES_MAX).read_until(b'\n', &mut start) {
             Err(error) => cannot_read(&error),
-            Ok(_) if start.contains(&0) => NOT_TEXT.to_owned(),
             Ok(_) => {
                 let start = String::from_utf8_lossy(start.trim_ascii_end());
                 format!("{start:?} is not an event: expected a map in braces")
@@ -155,11 +150,6 @@ impl<R: BufRead> Cutter<R> {
 
 /// Maximum number of bytes quoted from a text that is no event.
 const QUOTED_BYTES_MAX: u64 = 40;
-
-/// In UTF-16 without a byte order mark, one of the first two bytes is zero.
-const TEXT_PROBE_BYTES: usize = 2;
-
-const NOT_TEXT: &str = "the file is not text in UTF-8 or UTF-16; unpack it, or save it as UTF-8";
 
 fn newlines(bytes: &[u8]) -> u64 {
     bytes.iter().filter(|byte| **byte == b'\n').count() as u64

@@ -134,7 +134,6 @@ mod witness;
 mod zones;
 
 pub use check::{Method, Options, Report, Verdict, check};
-pub use cutter::EVENT_BYTES_MAX;
 pub use dialect::{Alias, Dialect, Field, InvalidAlias};
 pub use exclusion::{Breach, BreachKind, Tenure, check_exclusion};
 pub use file::{HistoryError, read_history, read_recording};

@@ -27,17 +27,20 @@ impl Read for Trickle<'_> {
     }
 }
 
+fn utf16(text: &str, order: fn(u16) -> [u8; 2]) -> Vec<u8> {
+    text.encode_utf16().flat_map(order).collect()
+}
+
 #[test]
 fn every_encoding_and_line_end_gives_the_same_text() {
-    for (mark, line_end) in
-        ["", "\u{feff}"].into_iter().flat_map(|mark| ["\n", "\r\n", "\r"].map(|end| (mark, end)))
-    {
-        let saved = mark.to_owned() + &TEXT.replace('\n', line_end);
-        let utf16 = |order: fn(u16) -> [u8; 2]| saved.encode_utf16().flat_map(order).collect::<Vec<u8>>();
-        for bytes in [saved.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
-            assert_eq!(read(&bytes).as_deref(), Ok(TEXT), "{bytes:?}");
-            assert_eq!(read(&gzip(&bytes)).as_deref(), Ok(TEXT), "{bytes:?}");
-            assert_eq!(io::read_to_string(text::decoded(Trickle(&bytes)).unwrap()).unwrap(), TEXT);
+    for saved in [TEXT.to_owned(), TEXT.replace('\n', "\r\n")] {
+        let marked = format!("\u{feff}{saved}");
+        let (little, big) = (utf16(&marked, u16::to_le_bytes), utf16(&marked, u16::to_be_bytes));
+        for bytes in [saved.as_bytes(), marked.as_bytes(), &little, &big] {
+            for bytes in [bytes, &gzip(bytes)] {
+                assert_eq!(read(bytes).as_deref(), Ok(TEXT), "{bytes:?}");
+                assert_eq!(io::read_to_string(text::decoded(Trickle(bytes)).unwrap()).unwrap(), saved);
+            }
         }
     }
 }
@@ -45,7 +48,9 @@ fn every_encoding_and_line_end_gives_the_same_text() {
 #[test]
 fn other_files_are_refused_with_the_cause() {
     assert!(read(b"a\n# 5 \xb5s\n").unwrap_err().starts_with("line 2 is not in UTF-8"));
-    assert!(read(b"PK\x03\x04....").unwrap_err().contains("office document"));
+    assert!(read(b"a\r\nb\rc").unwrap_err().starts_with("line 2 has a carriage return"));
+    assert!(read(b"PK\x03\x04\x14\0").unwrap_err().contains("office document"));
+    assert!(read(&utf16(TEXT, u16::to_le_bytes)).unwrap_err().contains("without a byte-order mark"));
     let compressed = gzip(TEXT.as_bytes());
     assert!(
         read(&compressed[..compressed.len() - 4]).is_err(),
@@ -56,6 +61,7 @@ fn other_files_are_refused_with_the_cause() {
 #[test]
 fn a_file_beyond_the_limit_is_not_read_to_its_end() {
     assert!(read(&vec![b'#'; FILE_BYTES_MAX as usize]).is_ok());
-    let endless = text::read("/dev/zero".as_ref()).unwrap_err().to_string();
-    assert_eq!(endless, "the file is larger than the limit of 1 MiB");
+    // Reading to the end would fail at the zero byte.
+    let larger = [vec![b'#'; 2 * FILE_BYTES_MAX as usize], vec![0]].concat();
+    assert_eq!(read(&larger).unwrap_err(), "the file is larger than the limit of 1 MiB");
 }

@@ -158,7 +158,8 @@ fn byte_order_marks_select_the_encoding() {
         {
             assert_eq!(judge_with(&file, &Dialect::default()), Ok(verdict));
         }
-        assert_eq!(judge_with(&utf16(&text, u16::to_le_bytes), &Dialect::default()), Ok(verdict));
+        let unmarked = judge_with(&utf16(&text, u16::to_le_bytes), &Dialect::default()).unwrap_err();
+        assert!(unmarked.reason.contains("UTF-16 without a byte-order mark"), "{unmarked}");
     }
 }
 
