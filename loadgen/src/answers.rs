@@ -110,13 +110,6 @@ impl Answers {
         longest
     }
 
-    /// The length of the longest silence.
-    #[must_use]
-    pub fn longest_silence_ns(&self, from_ns: u64, to_ns: u64) -> u64 {
-        let silence = self.longest_silence(from_ns, to_ns);
-        silence.end - silence.start
-    }
-
     /// The tick of a moment: the first one for moments before the window, one past the last for moments after it.
     fn place(&self, at_ns: u64) -> usize {
         self.ticks.len().min((at_ns.saturating_sub(self.start_ns) / self.tick_ns) as usize)
@@ -129,6 +122,11 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
+    fn silence_ns(answers: &Answers, from_ns: u64, to_ns: u64) -> u64 {
+        let silence = answers.longest_silence(from_ns, to_ns);
+        silence.end - silence.start
+    }
+
     fn answers(at_ns: &[u64]) -> Answers {
         let mut answers = Answers::new(Window { start_ns: 100 * MS, end_ns: 200 * MS });
         at_ns.iter().for_each(|at_ns| answers.note(*at_ns));
@@ -139,7 +137,7 @@ mod tests {
     fn silence_is_measured_between_answers_and_at_both_ends() {
         let answers = answers(&[110 * MS, 110 * MS + 300, 150 * MS + 7, 190 * MS]);
         assert_eq!(answers.longest_silence(100 * MS, 200 * MS), 150 * MS + 7..190 * MS);
-        let silence = |from_ms: u64, to_ms: u64| answers.longest_silence_ns(from_ms * MS, to_ms * MS);
+        let silence = |from_ms: u64, to_ms: u64| silence_ns(&answers, from_ms * MS, to_ms * MS);
         assert_eq!(silence(100, 200), 40 * MS - 7);
         assert_eq!((silence(100, 112), silence(120, 145), silence(195, 200)), (10 * MS, 25 * MS, 5 * MS));
         assert_eq!((silence(110, 111), silence(110, 110)), (MS - 300, 0));
@@ -151,7 +149,7 @@ mod tests {
         one.merge(&answers(&[110 * MS, 151 * MS]));
         assert_eq!((one.count(0, u64::MAX / 2), one.count(110 * MS, 111 * MS)), (5, 3));
         assert_eq!((one.count(111 * MS, 151 * MS), one.count(160 * MS, 150 * MS)), (1, 0));
-        assert_eq!(one.longest_silence_ns(100 * MS, 150 * MS), 40 * MS - 300);
+        assert_eq!(silence_ns(&one, 100 * MS, 150 * MS), 40 * MS - 300);
     }
 
     #[test]
@@ -159,6 +157,6 @@ mod tests {
         let mut answers = Answers::new(Window { start_ns: 0, end_ns: 86_400_000 * MS });
         answers.note(86_399_999 * MS);
         assert!(answers.ticks.len() as u64 <= TICKS_MAX);
-        assert_eq!(answers.longest_silence_ns(0, 86_400_000 * MS), 86_399_999 * MS);
+        assert_eq!(silence_ns(&answers, 0, 86_400_000 * MS), 86_399_999 * MS);
     }
 }

@@ -144,7 +144,7 @@ impl fmt::Display for KeyDistribution {
 
 /// Draws keys.
 #[derive(Debug)]
-pub struct KeySampler {
+pub(crate) struct KeySampler {
     keys: u32,
     ranks: Option<Zipf<f64>>,
     /// For `zipfian`.
@@ -165,7 +165,7 @@ impl KeySampler {
     /// # Panics
     /// If `keys` or the skew are out of their ranges.
     #[must_use]
-    pub fn new(distribution: KeyDistribution, keys: u32) -> Self {
+    pub(crate) fn new(distribution: KeyDistribution, keys: u32) -> Self {
         assert!((1..=KEYS_MAX).contains(&keys), "{keys} keys: 1 to {KEYS_MAX} are possible");
         let zipf = |skew| {
             Some(Zipf::new(f64::from(keys), skew).expect("the skew is not negative, and there is a key"))
@@ -189,7 +189,7 @@ impl KeySampler {
 
     /// Number of keys that the writes so far have used up: by inserts, or because each write takes a fresh key.
     #[must_use]
-    pub const fn used_up(&self) -> u32 {
+    pub(crate) const fn used_up(&self) -> u32 {
         match self.written {
             Some(written) => written,
             None => self.inserted,
@@ -213,7 +213,7 @@ impl KeySampler {
     }
 
     /// The next key, for an operation that writes or only reads.
-    pub fn draw(&mut self, writes: bool, rng: &mut impl Rng) -> u32 {
+    pub(crate) fn draw(&mut self, writes: bool, rng: &mut impl Rng) -> u32 {
         if let Some(scrambled) = &self.scrambled {
             return scrambled.draw(self.keys, self.inserted, rng);
         }

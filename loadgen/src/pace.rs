@@ -22,7 +22,7 @@ const TIMER_SLACK_NS: NonZeroU64 = NonZeroU64::MIN;
 
 /// A timer that wakes its task at moments of the monotonic clock.
 #[derive(Debug)]
-pub struct Pacer {
+pub(crate) struct Pacer {
     /// `None` in a model, which has timers of its own.
     timer: Option<AsyncFd<OwnedFd>>,
     armed_ns: Option<u64>,
@@ -34,7 +34,7 @@ impl Pacer {
         deprecated,
         reason = "its successor is unsafe for the sake of types that close or change their descriptor; an OwnedFd does neither"
     )]
-    pub fn new() -> io::Result<Self> {
+    pub(crate) fn new() -> io::Result<Self> {
         if model::is_active() {
             return Ok(Self { timer: None, armed_ns: None });
         }
@@ -46,7 +46,7 @@ impl Pacer {
 
     /// Waits until the monotonic clock shows `at_ns`. If that time has passed, it only yields, so that other tasks run and
     /// sockets are polled. Cancel safe.
-    pub async fn wait_until(&mut self, at_ns: u64) -> io::Result<()> {
+    pub(crate) async fn wait_until(&mut self, at_ns: u64) -> io::Result<()> {
         let Some(timer) = &self.timer else {
             model::task::sleep_until(at_ns).await;
             return Ok(());

@@ -85,7 +85,7 @@ impl Tape {
 
     /// The same arrivals, which come faster during the surges. These are in their order, and none overlaps another.
     #[must_use]
-    pub fn with_surges(self, surges: Vec<Surge>) -> Self {
+    pub(crate) fn with_surges(self, surges: Vec<Surge>) -> Self {
         Self { surges, ..self }
     }
 

@@ -159,7 +159,7 @@ pub fn eventual(history: &History, sightings: Option<&Sightings>) -> (eventual::
                 });
             }
             (Kind::Get, End::Ok) if sightings.is_none() => {
-                checked.read_during(
+                checked.read(
                     key,
                     sent_ns..operation.completed_ns,
                     (value != history::ABSENT).then_some(value),
@@ -171,7 +171,7 @@ pub fn eventual(history: &History, sightings: Option<&Sightings>) -> (eventual::
     let mut replacements = Vec::new();
     if let Some(sightings) = sightings {
         for read in sightings.reads() {
-            checked.read_during(read.key.into(), read.time_ns(), sightings.values(read).iter().copied());
+            checked.read(read.key.into(), read.time_ns(), sightings.values(read).iter().copied());
         }
         for pair in sightings.replacements() {
             if pair.is_certain {

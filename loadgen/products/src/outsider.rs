@@ -70,7 +70,7 @@ pub enum Guarantee {
 /// Which settings a product has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Settings {
+pub(crate) enum Settings {
     /// Those that come closest to the laboratory's own systems.
     #[default]
     Comparable,

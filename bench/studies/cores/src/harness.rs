@@ -94,16 +94,10 @@ pub struct Harness {
 }
 
 impl Harness {
-    /// [`Self::under`] a load with half reads.
-    #[must_use]
-    pub fn start(system: &str, keys: u32, outstanding: u32, meter: fn() -> u64) -> Self {
-        Self::under(system, Load { keys, outstanding, read_fraction: 0.5 }, meter)
-    }
-
     /// Starts one of the [`systems`], writes all keys, and begins the load. Registers that are written once get fresh keys instead.
     /// `meter` reads a quantity that never falls.
     #[must_use]
-    pub fn under(system: &str, load: Load, meter: fn() -> u64) -> Self {
+    pub fn start(system: &str, load: Load, meter: fn() -> u64) -> Self {
         with_system!(system, S => Self::of::<S>(load, meter)).expect("the system is built in")
     }
 

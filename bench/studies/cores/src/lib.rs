@@ -24,11 +24,7 @@ mod harness;
 mod keys;
 mod steps;
 
-#[doc(hidden)]
 pub use benchmark::benchmark;
-#[doc(hidden)]
 pub use cluster::Counts;
-#[doc(hidden)]
 pub use harness::{Cost, Harness, Load, systems};
-#[doc(hidden)]
 pub use steps::{Party, Sent, Step};

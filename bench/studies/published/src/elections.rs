@@ -147,7 +147,6 @@ pub const FIGURES: [Figure; 9] = [
 ];
 
 /// Measures every figure under each reading of its settings. Figures with the same settings share their elections.
-#[doc(hidden)]
 #[must_use]
 pub fn measure_all(figures: &[Figure]) -> Vec<(Figure, Delays, Duration)> {
     let settings = |figure: &Figure| (figure.is_wan, figure.timeouts_ms, figure.down, figure.trials);

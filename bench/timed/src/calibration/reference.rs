@@ -51,7 +51,7 @@ thread_local! {
 }
 
 /// Does the work, and returns the processor time that it has taken.
-pub fn run_ns() -> u64 {
+pub(crate) fn run_ns() -> u64 {
     STATE.with_borrow_mut(|state| {
         state.compute();
         let began_ns = cpu_ns();

@@ -7,11 +7,12 @@
 //! | [`share`] | `0.5`, `50%` |
 //! | [`duration`] | `1.5s`, `500µs`, `2.41 ms`, `1m30s`, `1h` |
 //! | [`rate`] | a count that may have a fraction, `20k/s` |
+//! | [`bandwidth`] | `10 Gbit/s`, `10GbE`, `125 MiB/s` |
 //! | [`number`] | `0.99`, `1e-3` |
 //! | [`name`], [`switch`] | `Multi_Paxos` for `multi-paxos`; `true`, `on`, `yes` |
 //! | [`list`] | values with commas between them |
 //! | [`path`] | `~/results` |
-//! | [`text`] | files in UTF-8 or UTF-16, with any line ends |
+//! | [`text`] | files in UTF-8, or in UTF-16 with a byte-order mark; LF or CRLF; gzip |
 //!
 //! A text with two likely meanings is refused, and the error names both. An error quotes the text; the caller adds the flag, or the
 //! file and the line. Numbers are read as decimals, so `0.1s` is exactly 100 ms.
@@ -24,9 +25,7 @@ pub mod text;
 mod time;
 mod words;
 
-#[doc(hidden)]
-pub use quantity::bandwidth;
-pub use quantity::{count, number, rate, share, size, written_number};
+pub use quantity::{bandwidth, count, number, rate, share, size, written_number};
 pub use time::{duration, written_duration};
 pub use words::{grouped_number, list, name, path, switch};
 

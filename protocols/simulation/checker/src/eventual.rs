@@ -221,26 +221,21 @@ impl History {
     }
 
     /// Adds a read that was answered: no value if the key was absent, several if the store keeps siblings.
-    pub fn read(&mut self, key: u64, sent_ns: u64, values: impl IntoIterator<Item = u64>) {
-        self.read_during(key, sent_ns..NEVER_NS, values);
-    }
-
-    /// The same with the time of its answer. No write that was sent later explains what it finds or lacks.
-    pub fn read_during(&mut self, key: u64, time_ns: Range<u64>, values: impl IntoIterator<Item = u64>) {
+    ///
+    /// `time_ns` lasts from its sending to its answer. No write that was sent later explains what it finds or lacks.
+    pub fn read(&mut self, key: u64, time_ns: Range<u64>, values: impl IntoIterator<Item = u64>) {
         let (first, Range { start: sent_ns, end: answered_ns }) = (self.found.len(), time_ns);
         self.found.extend(values);
         self.reads.push(Read { key, sent_ns, answered_ns, first, count: self.found.len() - first });
     }
 
     /// Adds a deletion that has a unique id in place of a value. Replacements name it by that id.
-    #[doc(hidden)]
     pub fn delete(&mut self, deletion: Write) {
         self.deletions.insert(deletion.value);
         self.writes.push(deletion);
     }
 
     /// Adds a replacement that the store may or may not have made, such as one that only a retry has asked for.
-    #[doc(hidden)]
     pub fn may_replace(&mut self, earlier: u64, later: u64) {
         self.possible.push((earlier, later));
     }

@@ -54,7 +54,7 @@ fn cases() -> Vec<Case> {
 impl Case {
     /// The row without instructions, and the operations that it has counted. No other thread may allocate meanwhile.
     fn count(self) -> (CostRow, u64) {
-        let mut harness = Harness::under(self.system, self.load, || allocations() as u64);
+        let mut harness = Harness::start(self.system, self.load, || allocations() as u64);
         harness.run(self.operations);
         harness.take_cost();
         let before = harness.counts();

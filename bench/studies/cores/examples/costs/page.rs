@@ -26,7 +26,7 @@ pub(crate) fn files(costs: &[CostRow]) -> anyhow::Result<Vec<(String, String)>> 
             "{PAGE} needs a section on {system}"
         );
         let replicas = qlab_node::systems::about(system)?.replicas as usize;
-        let steps = Harness::under(system, ONE_WRITE, || 0).trace_operation();
+        let steps = Harness::start(system, ONE_WRITE, || 0).trace_operation();
         files.push((format!("docs/diagrams/{system}.svg"), diagram::draw(&steps, replicas)));
     }
     Ok(files)

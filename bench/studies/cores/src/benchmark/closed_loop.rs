@@ -7,7 +7,7 @@ use qlab_node::systems;
 use qlab_os::clock::monotonic_ns;
 use qlab_system::Keys;
 
-use crate::{Cost, Harness};
+use crate::{Cost, Harness, Load};
 
 pub(super) const KEYS: u32 = 10_000;
 pub(super) const OUTSTANDING: [u32; 3] = [1, 64, 4096];
@@ -32,7 +32,8 @@ pub(super) struct ClosedLoop {
 
 impl ClosedLoop {
     pub(super) fn start(case: Case) -> Self {
-        let mut harness = Harness::start(case.system, KEYS, case.outstanding, monotonic_ns);
+        let load = Load { keys: KEYS, outstanding: case.outstanding, read_fraction: 0.5 };
+        let mut harness = Harness::start(case.system, load, monotonic_ns);
         // The first answers include the cost of filling the pipeline.
         harness.run(case.outstanding.into());
         harness.take_cost();

@@ -119,7 +119,7 @@ impl Laws<GossipStore> for GossipStoreLaws {
             // If it is not lost, it had its timestamp by the time of its acknowledgement.
             let unsure = Write { acknowledged_ns: NEVER_NS, seen_ns: write.acknowledged_ns, ..*write };
             history.write(if is_kept { *write } else { unsure });
-            history.read(write.key, NEVER_NS, values.get(&write.key).map(|value| number(value)));
+            history.read(write.key, NEVER_NS..NEVER_NS, values.get(&write.key).map(|value| number(value)));
         }
         let findings =
             history.check(&Conflicts::LastWriterWins { skew_ns: WALL_CLOCKS_APART_MAX.as_nanos() as u64 });
@@ -154,7 +154,7 @@ impl GossipStoreLaws {
                     for (command, (status, value)) in commands.zip(values.iter()) {
                         self.history.read(
                             self.read_keys[&command],
-                            0,
+                            0..NEVER_NS,
                             (status == FOUND).then(|| number(value)),
                         );
                     }

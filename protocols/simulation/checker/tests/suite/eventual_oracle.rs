@@ -157,7 +157,7 @@ fn stale_reads_and_anomalies_are_those_of_the_definition() {
         drawn.possible.iter().for_each(|(earlier, later)| history.may_replace(*earlier, *later));
         let (mut stale, mut missed) = (0, 0);
         for (time_ns, found) in &drawn.reads {
-            history.read_during(0, time_ns.clone(), found.iter().copied());
+            history.read(0, time_ns.clone(), found.iter().copied());
             let is_outdated = has_siblings
                 && drawn.writes.iter().any(|write| write.acknowledged_ns < time_ns.start)
                 && !drawn.deletions_until(time_ns.end).is_empty()
