@@ -31,14 +31,14 @@ use qlab_host::control;
 use qlab_host::internal::Sizing;
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::run::{Moment, Outcome, Taken};
+use qlab_probes::effort::Effort;
+use qlab_probes::path::{Exchange, Responder};
 use qlab_products::client::Failure;
 use qlab_products::contact::Contact;
 use qlab_products::product::Member;
 use qlab_report::internal::{Noise, Probed};
 use qlab_report::{Interference, Machine};
-use qlab_timed::effort::Effort;
-use qlab_timed::packed::Chunk;
-use qlab_timed::path::{Exchange, Responder};
+use qlab_workloads::packed::Chunk;
 use serde::{Deserialize, Serialize};
 
 use self::barrier::{Coordinator, Endpoint, Ticket};
@@ -338,7 +338,7 @@ pub enum Report {
     /// The next operations of the history of the load. They are reported when it has ended, each time as a bare array.
     #[serde(skip)]
     Operations(Chunk),
-    /// The [sightings](qlab_timed::packed::pack_sightings) of that history.
+    /// The [sightings](qlab_workloads::packed::pack_sightings) of that history.
     Sightings(String),
     /// The load has ended, and its whole history was reported.
     LoadEnded {

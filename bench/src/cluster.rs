@@ -27,13 +27,13 @@ use std::time::Duration;
 
 use qlab_host::control::{Observation, Order, Status};
 use qlab_host::trace::Trace;
+use qlab_probes::effort::Effort;
 use qlab_products::client::{Failure, Pending, in_time};
 use qlab_products::contact::{Contact, Endpoint};
 use qlab_products::steward::State;
 use qlab_report::internal::Server;
 use qlab_report::{Cell, Durability, Interference};
 use qlab_system::Behaviour;
-use qlab_timed::effort::Effort;
 use tokio::runtime::Runtime;
 
 use self::borrowed::Borrowed;

@@ -47,4 +47,4 @@ pub mod usage;
 pub mod witness;
 pub mod work;
 
-pub use qlab_timed::{clock, cores, echo};
+pub use qlab_probes::{clock, cores, echo};

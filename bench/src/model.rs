@@ -145,7 +145,7 @@ impl Model {
     /// What the user should know about its figures.
     pub(crate) fn remarks(&self) -> impl Iterator<Item = String> {
         let follows_host = self.calibration.processor.as_ref().is_some_and(|found| {
-            let key = qlab_timed::calibration::Work::ReferenceWork;
+            let key = qlab_probes::calibration::Work::ReferenceWork;
             found.times_ns.get(&key) == self.blueprint.processor.0.get(&key)
         });
         let of_speed = "a speed of 1 is that of this machine in this minute: for numbers that repeat, add processor = \"reference\" to the \

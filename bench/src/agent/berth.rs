@@ -6,8 +6,9 @@ use std::path::Path;
 use std::sync::mpsc::{self, TryRecvError};
 
 use anyhow::{Context, ensure};
-use qlab_timed::path::ClockWatch;
-use qlab_timed::{lines, transfer};
+use qlab_probes::path::ClockWatch;
+use qlab_probes::transfer;
+use qlab_workloads::lines;
 
 use super::barrier::{Endpoint, Ticket};
 use super::generator::Generator;

@@ -24,11 +24,11 @@ use qlab_os::model;
 use qlab_products::client::let_close;
 use qlab_products::contact;
 use qlab_products::guard::{Allowance, Guard};
-use qlab_timed::packed;
 use qlab_transport::internal::{CongestionMeter, Tuning};
 use qlab_transport::{
     ClientEndpoint, Fingerprint, Identity, LinkControl, Options, ReplicaEntry, Roster, RosterError, Socket,
 };
+use qlab_workloads::packed;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;

@@ -73,7 +73,7 @@ impl Modelled {
                 let _ = qlab_host::process::run(&path, |config| serve(config).inspect_err(count_file_error));
             }),
             on_line: Box::new(move |line| {
-                if let Some(report) = qlab_timed::lines::report(&line) {
+                if let Some(report) = qlab_workloads::lines::report(&line) {
                     let _ = said.send(Report::Said { process, incarnation, report });
                 }
             }),

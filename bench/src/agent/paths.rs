@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
 use anyhow::Context;
-use qlab_timed::path::{self, ClockWatch, Responder};
+use qlab_probes::path::{self, ClockWatch, Responder};
 use serde::{Deserialize, Serialize};
 
 use crate::common::ports;

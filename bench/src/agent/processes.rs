@@ -22,8 +22,8 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use qlab_host::control;
 use qlab_host::internal::Sizing;
+use qlab_probes::effort::{Effort, EffortMeter};
 use qlab_products::product::{Member, Site};
-use qlab_timed::effort::{Effort, EffortMeter};
 use qlab_transport::Identity;
 use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
 
@@ -356,7 +356,7 @@ fn watch(
 ) {
     let output = child.stdout.take().into_iter().flat_map(|output| BufReader::new(output).lines());
     for line in output.map_while(Result::ok) {
-        let Some(report) = qlab_timed::lines::report(&line) else { continue };
+        let Some(report) = qlab_workloads::lines::report(&line) else { continue };
         match (report, &*diversion.lock().unwrap_or_else(PoisonError::into_inner)) {
             (control::Report::Status(status), Some(turn)) => _ = turn.send((process, *status)),
             (report, _) => _ = reports.send(Report::Said { process, incarnation, report }),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use qlab_host::control::{ContentStatus, Status};
 use qlab_host::internal::recorded_at_ns;
-use qlab_timed::effort::Effort;
+use qlab_probes::effort::Effort;
 use serde::{Deserialize, Serialize};
 
 use super::barrier::{Passed, Step};

@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, ensure};
 use qlab_host::control::Status;
 use qlab_loadgen::history::key_bytes;
+use qlab_probes::effort::{Effort, EffortMeter};
 use qlab_products::client::{Client, Failure, Read};
 use qlab_products::contact::Contact;
 use qlab_products::maelstrom::DATA_DIR;
@@ -18,7 +19,6 @@ use qlab_products::maelstrom::router::{Links, NodeState, Router, Streams};
 use qlab_products::maelstrom::{Asker, Config, Names};
 use qlab_products::product::is_on_path;
 use qlab_report::Durability;
-use qlab_timed::effort::{Effort, EffortMeter};
 use rustix::fs::{Access, access};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 

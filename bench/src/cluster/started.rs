@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use anyhow::bail;
 use qlab_host::control::Status;
+use qlab_probes::effort::Effort;
 use qlab_products::client::Failure;
 use qlab_products::contact::Contact;
 use qlab_products::product::{Member, Product};
 use qlab_products::steward::State;
 use qlab_report::Interference;
 use qlab_report::internal::Server;
-use qlab_timed::effort::Effort;
 
 use super::administration::Administration;
 use super::fleet::START_TIME_MAX;

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use anyhow::{anyhow, bail, ensure};
 use qlab_host::control;
+use qlab_probes::effort::Effort;
 use qlab_report::Interference;
-use qlab_timed::effort::Effort;
 
 use super::used::Used;
 use crate::agent::modelled::Modelled;

@@ -272,7 +272,7 @@ impl fmt::Display for Origin {
 
 /// Reads a history and checks it.
 fn judge(origin: &Origin, args: &CheckArgs) -> anyhow::Result<Finding> {
-    let mut recording = qlab_timed::histories::read(origin.open()?, &args.dialect())?;
+    let mut recording = qlab_workloads::histories::read(origin.open()?, &args.dialect())?;
     // An empty history would be valid whatever was done.
     ensure!(recording.invoked() > 0, "the history contains no operation; expected at least one");
     let options = Options {

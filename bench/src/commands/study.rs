@@ -18,7 +18,7 @@ use anyhow::Context;
 use clap::Args;
 use qlab_report::study::{FORMAT, Findings};
 use qlab_report::{Study, utc};
-use qlab_timed::studies::{causality, converged, payload_costs, payloads};
+use qlab_studies::{causality, converged, payload_costs, payloads};
 use serde_json::Value;
 
 use crate::common::clock::{Stopwatch, milliseconds};

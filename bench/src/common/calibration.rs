@@ -1,10 +1,10 @@
-//! The results of [this host machine's calibration](qlab_timed::calibration), and how they are shown.
+//! The results of [this host machine's calibration](qlab_probes::calibration), and how they are shown.
 
 use std::io;
 use std::path::Path;
 
+use qlab_probes::calibration::{self, DiskTime, Found, Work};
 use qlab_report::numbers::{ABSENT, bytes, count, nanoseconds};
-use qlab_timed::calibration::{self, DiskTime, Found, Work};
 use serde::{Deserialize, Serialize};
 
 use super::cores::Cores;

@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
+use qlab_probes::checks;
 use qlab_report::internal::Probed;
-use qlab_timed::probes;
 
 use super::child;
 
 /// Probes this host machine, and the disk of `dir`. What cannot be probed is unknown.
 pub(crate) fn probe(dir: &Path) -> Probed {
-    let segments = probes::offload_segments().ok();
+    let segments = checks::offload_segments().ok();
     Probed {
-        sync_ns: probes::quick_fdatasync_ns(dir).ok(),
+        sync_ns: checks::quick_fdatasync_ns(dir).ok(),
         send_segments: segments.map(|(sent, _)| sent),
         receive_segments: segments.map(|(_, received)| received),
         c_library: c_library(),

@@ -5,13 +5,13 @@
 use std::io;
 use std::path::Path;
 
+use qlab_probes::{checks, echo};
 use qlab_report::{
     Machine, Quantiles,
     internal::SYNC_NS_MIN,
     layout::{Entry, Layout, word},
     numbers::{bytes, nanoseconds},
 };
-use qlab_timed::{echo, probes};
 use qlab_transport::SOCKET_BUFFER_BYTES;
 use serde::{Deserialize, Serialize};
 
@@ -74,14 +74,14 @@ pub fn examine(data_dir: &Path) -> Diagnosis {
         processors(machine.effective_cpus),
         socket_buffer("UDP receive buffer", "rmem", socket_buffer_bytes().map(|[receive, _]| receive)),
         socket_buffer("UDP send buffer", "wmem", socket_buffer_bytes().map(|[_, send]| send)),
-        offload(probes::offload_segments()),
+        offload(checks::offload_segments()),
         round_trip(echo::round_trip_ns()),
-        disk_sync(&machine.filesystem, probes::fdatasync_ns(data_dir)),
-        timer_lag(probes::timer_lag_ns()),
+        disk_sync(&machine.filesystem, checks::fdatasync_ns(data_dir)),
+        timer_lag(checks::timer_lag_ns()),
         free_disk(free_disk_bytes(data_dir)),
-        open_files(probes::open_files_max()),
+        open_files(checks::open_files_max()),
         other_programs(start),
-        process_handles(probes::process_handle()),
+        process_handles(checks::process_handle()),
     ];
     match Calibration::measure(data_dir, Parts::ALL) {
         Ok(found) => {

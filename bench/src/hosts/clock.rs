@@ -1,7 +1,7 @@
 //! The clocks of the host machines of a measurement.
 //!
 //! The host machine of the first load generator compares all others with its own, so the distance of the controller enters no
-//! [bound](qlab_timed::offsets).
+//! [bound](qlab_probes::offsets).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,8 +10,8 @@ use std::time::Duration;
 use anyhow::bail;
 use qlab_clocks::sync::Interval;
 use qlab_loadgen::clock::monotonic_ns;
-use qlab_timed::offsets::{Offsets, Unbounded};
-use qlab_timed::path::{ClockWatch, Exchange};
+use qlab_probes::offsets::{Offsets, Unbounded};
+use qlab_probes::path::{ClockWatch, Exchange};
 
 use super::{Agent, Dialogue};
 use crate::agent::{Order, Report, paths};

@@ -182,7 +182,7 @@ impl Shared {
 
     fn take(&self, line: &str) {
         let Some((berth, line)) = split_berth(line) else { return };
-        let report = match qlab_timed::lines::chunk(line) {
+        let report = match qlab_workloads::lines::chunk(line) {
             Some(chunk) => Report::Operations(chunk),
             None if let Ok(report) = serde_json::from_str(line) => report,
             // The launcher has written it.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use qlab_timed::calibration::{Processor, Work};
+use qlab_probes::calibration::{Processor, Work};
 
 use super::{Agent, reach};
 use crate::agent::{Order, Report};

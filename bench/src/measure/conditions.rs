@@ -3,8 +3,8 @@
 
 use qlab_clocks::sync::Interval;
 use qlab_os::model::{self, SeatUsage, Usage};
+use qlab_probes::offsets::Offsets;
 use qlab_report::Interference;
-use qlab_timed::offsets::Offsets;
 
 use crate::agent::{Order, Report};
 use crate::cluster::Cluster;

@@ -2,7 +2,7 @@
 //!
 //! Usually there is one, a thread of this program. Several generators share a load: each takes its part of the same tape, all begin
 //! at the same time, and their results are merged. They run as threads here, or on other host machines, which send their histories
-//! [packed](qlab_timed::packed) when the load has ended.
+//! [packed](qlab_workloads::packed) when the load has ended.
 
 mod offering;
 mod remote;
@@ -20,7 +20,7 @@ use qlab_loadgen::run::{Moment, Outcome, RunError, Spec, Turns};
 use qlab_loadgen::share::Share;
 use qlab_loadgen::window::Window;
 use qlab_report::Interference;
-use qlab_timed::packed::Packed;
+use qlab_workloads::packed::Packed;
 use tokio::sync::watch;
 
 pub(super) use self::offering::Offering;

@@ -5,7 +5,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use qlab_timed::calibration::{Processor, Work};
+use qlab_probes::calibration::{Processor, Work};
 
 use super::machine::{Machine, StatedDisk, quoted, quoted_time};
 use super::reader::Reader;
@@ -199,7 +199,7 @@ impl Blueprint {
 
 #[cfg(test)]
 mod tests {
-    use qlab_timed::calibration::{DiskTime, Found};
+    use qlab_probes::calibration::{DiskTime, Found};
 
     use super::*;
     use crate::plan::Draft;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use qlab_input::{count, duration, rate, share, size, switch, written_duration};
 use qlab_loadgen::clock::nanoseconds;
 use qlab_os::model::{Disk, Link};
-use qlab_timed::calibration::{DiskTime, Found, with_tail};
+use qlab_probes::calibration::{DiskTime, Found, with_tail};
 
 /// Those that may stand at the top, too.
 const KEYS: &str = "cores, speed, bandwidth, flow_bandwidth, round_trip, mtu, sync, sync_p99, sync_new_block, sync_after_rest, \

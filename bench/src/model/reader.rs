@@ -5,7 +5,7 @@ use std::time::Duration;
 use qlab_input::text::line_at;
 use qlab_input::{count, duration, list, switch};
 use qlab_loadgen::clock::nanoseconds;
-use qlab_timed::calibration::Work;
+use qlab_probes::calibration::Work;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 

@@ -279,7 +279,7 @@ impl<'a> Results<'a> {
         // There is none for locks and sets: their contradiction is described in the judgement.
         if let Some(history) = &judgement.history {
             let name = format!("violation-{round}-{}-{system}.jsonl", cell.replace('/', "-"));
-            qlab_timed::histories::write(history, &self.writer.dir().join(name))?;
+            qlab_workloads::histories::write(history, &self.writer.dir().join(name))?;
         }
         let heading = format!("round {round}, {cell}, {system}");
         self.violations.push(verdict::section(heading, judgement));

@@ -1,8 +1,8 @@
 //! Measures how updates spread among nodes that gossip in simulated worlds, where rounds are synchronous as in the literature, up to 10,000 nodes.
 
-use qlab_epidemic::{self as epidemic, Errors, Network, ROUNDS_MAX, Spread};
 use qlab_gossip::Config;
 use qlab_report::{Cell, Durability, Gossip, Quartet, Validity, Verdict};
+use qlab_studies::epidemic::{self, Errors, Network, ROUNDS_MAX, Spread};
 
 use crate::plan::GossipSetup;
 use crate::trial::Trial;

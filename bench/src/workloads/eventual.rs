@@ -7,7 +7,7 @@ mod object;
 use qlab_loadgen::run::Outcome;
 use qlab_report::Verdict;
 use qlab_system::Eventual;
-use qlab_timed::histories::judged;
+use qlab_workloads::histories::judged;
 
 pub(crate) use self::convergence::difference;
 use self::convergence::{Settlement, time_max, wall_offset_ns};

@@ -3,7 +3,7 @@
 use qlab_loadgen::history::{History, Piece};
 use qlab_loadgen::workload::LockLoad;
 use qlab_report::Verdict;
-use qlab_timed::histories::Tenures;
+use qlab_workloads::histories::Tenures;
 
 use super::pieces::{Judge, Progress};
 use super::verdict::Judgement;

@@ -56,7 +56,7 @@ impl Check for Ordering {
 
 /// Judges a history. `has_last_reads` says whether every key was read after the load, as fresh as the system can.
 fn judge(history: History, has_last_reads: bool) -> anyhow::Result<Judgement> {
-    let judged = qlab_timed::histories::with_early_reads(history, has_last_reads);
+    let judged = qlab_workloads::histories::with_early_reads(history, has_last_reads);
     let judgement = sum_up(qlab_checker::check(&judged, Model::Kv, &Options::default())?);
     let verdict =
         if judgement.verdict == Verdict::Linearizable { Verdict::Ordered } else { judgement.verdict };

@@ -1,4 +1,4 @@
-//! The check of [Maelstrom's workloads without keys](qlab_timed::program).
+//! The check of [Maelstrom's workloads without keys](qlab_workloads::program).
 //!
 //! After the load the nodes get no request for a while, and then each is read once, as in Maelstrom. There is no earlier or second read,
 //! because a read can move a node forward: it would repair what the check is to find. So the time until nodes converge is not known.
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use qlab_loadgen::run::Outcome;
 use qlab_report::numbers::nanoseconds;
-pub use qlab_timed::program::{Clients, Program, Requests};
+pub use qlab_workloads::program::{Clients, Program, Requests};
 
 use super::verdict::Judgement;
 use super::{Check, Findings, LastReads, Replicas, Setting, Workload};

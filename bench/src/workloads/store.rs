@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use qlab_checker::{Model, Options, Pieces};
 use qlab_loadgen::history::{History, Piece};
-use qlab_timed::histories::{of_piece, of_rest};
+use qlab_workloads::histories::{of_piece, of_rest};
 
 use super::pieces::{Judge, Progress};
 use super::verdict::{Judgement, sum_up};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use qlab_host::control::{Order, Status};
 use qlab_host::internal::ClockOrder;
-use qlab_timed::effort::Effort;
+use qlab_probes::effort::Effort;
 use serde::{Deserialize, Serialize};
 
 use super::Processes;

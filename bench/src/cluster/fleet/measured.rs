@@ -14,9 +14,9 @@ use qlab_host::trace::Trace;
 use qlab_kernel::limits::{SESSIONS_CEILING, SESSIONS_MAX};
 use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::clock::nanoseconds;
+use qlab_probes::effort::Effort;
 use qlab_report::Interference;
 use qlab_system::Leader;
-use qlab_timed::effort::Effort;
 
 use super::{Condition, Fleet, FleetSpec, WATCH_INTERVAL, listening, ready};
 use crate::agent::generator::Target;

@@ -15,10 +15,10 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use indicatif::ProgressBar;
 use qlab_loadgen::{arrivals::Load as Offered, run::Spec, window::Window};
+use qlab_probes::calibration::{Work, reference};
 use qlab_report::internal::Extras;
 use qlab_report::study::{FORMAT, Findings};
 use qlab_report::{Cell, Reason, Study, Verdict, utc};
-use qlab_timed::calibration::{Work, reference};
 
 use super::accuracy::{Compared, summary};
 use super::cases::{self, Case};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use qlab_published::elections::{self, Delays};
-use qlab_published::staleness;
+use qlab_studies::published::elections::{self, Delays};
+use qlab_studies::published::staleness;
 use serde_json::{Value, json};
 
 /// Reads behind each share for each simulation that is asked for. The default number of these gives the paper's 50,000.

@@ -1,10 +1,10 @@
 //! Gossip among up to 10,000 simulated nodes.
 
 use bytes::Bytes;
-use qlab_epidemic::{self as epidemic, Network, ROUNDS_MAX, Spread, World};
 use qlab_gossip::{Config, Exchange, Operation};
 use qlab_report::Quartet;
 use qlab_report::numbers::{Z_95, wilson};
+use qlab_studies::epidemic::{self, Network, ROUNDS_MAX, Spread, World};
 use serde_json::{Value, json};
 
 use super::converged;

@@ -9,8 +9,8 @@ use qlab_loadgen::run::{Moment, Outcome, RunError, Taken};
 use qlab_loadgen::share::Share;
 use qlab_report::Interference;
 use qlab_report::internal::Sampled;
-use qlab_timed::packed::{Histories, PIECE_OPERATIONS, Packed};
-use qlab_timed::sample::Sampler;
+use qlab_workloads::packed::{Histories, PIECE_OPERATIONS, Packed};
+use qlab_workloads::sample::Sampler;
 use tokio::sync::mpsc::Sender;
 use tokio::sync::watch;
 

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use qlab_timed::effort::Effort;
+use qlab_probes::effort::Effort;
 
 use crate::agent::turn::{Attended, COMPARE_INTERVAL, Convergence, Duty};
 use crate::hosts::clock::Clocks;

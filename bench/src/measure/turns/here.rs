@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use qlab_host::control::Status;
 use qlab_loadgen::clock::monotonic_ns;
-use qlab_timed::effort::Effort;
+use qlab_probes::effort::Effort;
 
 use crate::agent::barrier::{Passed, Step};
 use crate::agent::turn::Attendee;

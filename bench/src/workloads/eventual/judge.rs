@@ -91,7 +91,7 @@ fn describe(anomaly: Anomaly, Cases { count, first }: Cases) -> String {
 }
 
 pub(super) fn check(history: &History, facts: &Facts<'_>) -> Found {
-    let (checked, replacements) = qlab_timed::histories::eventual(history, facts.sightings);
+    let (checked, replacements) = qlab_workloads::histories::eventual(history, facts.sightings);
     let conflicts = match facts.eventual.last_writer_wins {
         true => Conflicts::LastWriterWins { skew_ns: facts.skew_ns },
         false => Conflicts::Siblings { replacements },

@@ -1,4 +1,4 @@
-//! A set or counter of the built-in gossip, judged by [the rules for programs](qlab_timed::program).
+//! A set or counter of the built-in gossip, judged by [the rules for programs](qlab_workloads::program).
 //!
 //! Replicas report hashes of their objects. So once they are equal, one last read stands for all of them.
 
@@ -10,7 +10,7 @@ use qlab_loadgen::object::Object;
 use qlab_loadgen::run::Outcome;
 use qlab_report::Verdict;
 use qlab_system::Eventual;
-use qlab_timed::program::{ObjectClients, Program};
+use qlab_workloads::program::{ObjectClients, Program};
 
 use super::EventualStore;
 use super::convergence::{Comparison, Settlement};

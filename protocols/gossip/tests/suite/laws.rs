@@ -1,4 +1,4 @@
-//! The laws of replicated objects and of copies of entries (C). Those that need a cluster are tests of `qlab-epidemic`.
+//! The laws of replicated objects and of copies of entries (C). Those that need a cluster are tests of `qlab-studies`.
 
 use bytes::Bytes;
 use proptest::prelude::*;

@@ -5,11 +5,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::Context;
-use qlab_epidemic::{SHARES, expected_rounds};
 use qlab_host::control::{Observation, Observed, Status};
 use qlab_kernel::readings::Probes;
 use qlab_loadgen::mix::Class;
 use qlab_report::{Gossip, Quartet};
+use qlab_studies::epidemic::{SHARES, expected_rounds};
 
 use super::timeline::Write;
 use crate::agent::ProcessName;

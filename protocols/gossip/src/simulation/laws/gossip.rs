@@ -1,7 +1,7 @@
 //! Laws of gossip: in the end, nodes know which nodes run, and nodes with equal digests hold equal entries and objects.
 //!
 //! S3 (known versions never decrease) and S4 (limits) are assertions in every node. C1, C3, C4 and C5 (properties of single
-//! objects) are property tests in the crates `qlab-gossip` and `qlab-epidemic`. In a simulation, their violation leads to
+//! objects) are property tests in the crates `qlab-gossip` and `qlab-studies`. In a simulation, their violation leads to
 //! objects that differ (C2).
 
 use qlab_engine::laws::{Verdict, Violation, broken};
