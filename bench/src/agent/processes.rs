@@ -21,9 +21,8 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use qlab_host::control;
-use qlab_products::internal::Care;
+use qlab_probes::effort::{Effort, EffortMeter};
 use qlab_products::product::{Member, Site};
-use qlab_timed::effort::{Effort, EffortMeter};
 use qlab_transport::Identity;
 use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
 
@@ -226,9 +225,9 @@ impl Processes {
         let dir = std::path::absolute(self.dir.join(format!("member-{node}")))?;
         fs::create_dir_all(&dir).with_context(|| format!("cannot create the folder {}", dir.display()))?;
         let site = Site { dir: &dir, free_bytes: machine::free_disk_bytes(&dir).unwrap_or_default() };
-        let launch = (Care::of(system).with_context(|| format!("{system} is no product"))?.launch)(
-            member, &site, listen,
-        )
+        let launch = (qlab_products::find_product(system)
+            .with_context(|| format!("{system} is no product"))?
+            .launch)(member, &site, listen)
         .map_err(|reason| anyhow!("cannot start {system}: {reason}"))?;
         for (name, content) in &launch.files {
             let path = dir.join(name);
@@ -356,7 +355,7 @@ fn watch(
 ) {
     let output = child.stdout.take().into_iter().flat_map(|output| BufReader::new(output).lines());
     for line in output.map_while(Result::ok) {
-        let Some(report) = qlab_timed::lines::report(&line) else { continue };
+        let Some(report) = qlab_workloads::lines::report(&line) else { continue };
         match (report, &*diversion.lock().unwrap_or_else(PoisonError::into_inner)) {
             (control::Report::Status(status), Some(turn)) => _ = turn.send((process, *status)),
             (report, _) => _ = reports.send(Report::Said { process, incarnation, report }),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use qlab_host::control::{ContentStatus, Status};
-use qlab_timed::effort::Effort;
+use qlab_probes::effort::Effort;
 use serde::{Deserialize, Serialize};
 
 use super::barrier::{Passed, Step};
