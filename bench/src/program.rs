@@ -24,7 +24,7 @@ use crate::common::interrupt::Interrupt;
 use crate::common::log;
 use crate::doctor::{self, Diagnosis};
 use crate::hosts::{Hosts, reach, survey};
-use crate::plan::System;
+
 use crate::registry::Registry;
 use crate::workloads::program::Requests;
 use crate::{ab, agent, clean, journal, results, sim, study};
@@ -156,7 +156,7 @@ fn derive_book(args: &BookArgs) -> anyhow::Result<ExitCode> {
         )));
     }
     let mode = if args.check { Mode::Check } else { Mode::Write };
-    let stale = book::refresh(Path::new("."), mode, System::tolerates).context("book")?;
+    let stale = book::refresh(Path::new("."), mode).context("book")?;
     let state = if args.check { "stale" } else { "updated" };
     for block in &stale {
         print(&format!("{}: {state}: {}\n", block.path.display(), block.name))?;

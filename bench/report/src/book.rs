@@ -4,12 +4,10 @@
 
 mod blocks;
 mod caption;
-mod confirmation;
 mod conflicts;
 mod drawings;
 mod drift;
 mod grid;
-mod headline;
 mod ladder;
 mod matrix;
 mod mutants;
@@ -104,15 +102,14 @@ pub enum Mode {
 }
 
 /// Derives every generated block and every chart under the repository's root, and a page with the newest runs for browsers, which is
-/// not published. Returns those that were stale. `tolerates` describes
-/// the faults that a system tolerates.
-pub fn refresh(root: &Path, mode: Mode, tolerates: fn(&str) -> String) -> Result<Vec<Stale>, BookError> {
+/// not published. Returns those that were stale.
+pub fn refresh(root: &Path, mode: Mode) -> Result<Vec<Stale>, BookError> {
     let results = root.join(RESULTS);
     let (runs, campaigns) = (Run::read_all(&results)?, Campaign::read_all(&results)?);
     let mut published = runs.clone();
     published.iter_mut().filter(|run| samples::applies_to(run)).for_each(|run| samples::thin(&mut run.cells));
     let repeats = Run::read_all(&results.join(repeats::REPEATS))?;
-    let found = Found { dir: results.clone(), runs: published, repeats, campaigns, tolerates };
+    let found = Found { dir: results.clone(), runs: published, repeats, campaigns };
     let mut drawings = Drawings::default();
     let mut stale = Vec::new();
     for path in documents(root, &results)? {
@@ -148,7 +145,6 @@ struct Found {
     runs: Vec<Run>,
     repeats: Vec<Run>,
     campaigns: Vec<Campaign>,
-    tolerates: fn(&str) -> String,
 }
 
 fn refresh_file(
@@ -317,19 +313,19 @@ mod tests {
     }
 
     #[test]
-    fn the_summary_has_one_row_for_each_system_and_from_four_rounds_on_a_chart() {
+    fn the_capacities_have_one_row_for_each_system_and_from_four_rounds_on_a_chart() {
         let with_rounds = |rounds: u32| {
             let rates = |round, system: &str| {
                 [1e3, 2e3, 4e3].map(|rate| Cell { system: system.into(), round, ..searched(rate, 1) })
             };
             let round = |round| ["unreplicated", "raft"].map(|system| rates(round, system)).concat();
-            book(&["summary overview"]).with("overview", &Vec::from_iter((1..=rounds).flat_map(round)), &[])
+            book(&["capacity overview"]).with("overview", &Vec::from_iter((1..=rounds).flat_map(round)), &[])
         };
         assert!(!with_rounds(3).text().contains(".svg"));
         let root = with_rounds(4);
         let text = root.text();
         for system in ["unreplicated", "raft"] {
-            let row = format!("| `{system}` | faults of {system} | linearizable | ≥ 4k");
+            let row = format!("| {system} | ≥ 4k");
             assert_eq!(text.matches(&row).count(), 1, "{text}");
         }
         assert!(text.contains("(results/book/charts/overview-load.svg)"), "{text}");
@@ -344,13 +340,6 @@ mod tests {
         let mut cells = Vec::from_iter((1..=4).flat_map(|round| [at(round, 1e3), at(round, 2e3)]));
         cells.push(cell_of("raft", 5, 9e3));
         assert_has(&book(&["chart rates"]).with("rates", &cells, &[]).text(), &["rates-load.svg"]);
-    }
-
-    #[test]
-    fn an_answer_names_the_ratio_of_each_system_to_the_floor() {
-        let root = book(&["answer floor saturated"]);
-        let text = root.text();
-        assert!(text.contains("0.50× for `raft`") && !text.contains("for `unreplicated`"), "{text}");
     }
 
     #[test]

@@ -22,7 +22,7 @@
 mod analysis;
 pub mod book;
 pub mod charts;
-mod compat;
+
 mod format;
 #[doc(hidden)]
 pub mod internal;
@@ -67,7 +67,7 @@ pub mod campaign {
 pub mod capacity {
     pub use crate::analysis::{capacity::*, objective::Objective};
     pub use crate::format::{cell::OBJECTIVE, place::SEARCH_PREFIX};
-    pub use crate::{compat::name_at, tables::capacity::layout};
+    pub use crate::tables::capacity::layout;
 }
 
 /// One row of results: one measurement of a system under a load.

@@ -27,7 +27,6 @@ pub(crate) mod short;
 pub mod side_by_side;
 pub(crate) mod sites;
 pub(crate) mod study;
-pub(crate) mod summary;
 pub mod table;
 pub(crate) mod table_csv;
 mod unrecovered;

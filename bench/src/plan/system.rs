@@ -47,11 +47,6 @@ impl System {
     /// Synchronised clocks.
     pub(super) const CLOCKS: Self = Self(&Clock::ABOUT);
 
-    /// The faults that the system with this name tolerates, in words; empty for an unknown system.
-    pub fn tolerates(name: &str) -> String {
-        name.parse().map_or_else(|_| String::new(), |Self(about)| about.tolerates.to_owned())
-    }
-
     /// All systems.
     pub fn all() -> impl Iterator<Item = Self> {
         let own = Registry::installed().entries().map(|entry| entry.about);

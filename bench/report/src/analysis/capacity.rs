@@ -293,8 +293,9 @@ mod tests {
     use super::*;
     use crate::{
         Quantiles,
-        capacity::{OBJECTIVE, layout, name_at},
+        capacity::{OBJECTIVE, layout},
         tables::capacity::definition,
+        testing::name_at,
         testing::{cell_of, fault, searched as at},
     };
 

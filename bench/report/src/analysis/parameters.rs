@@ -85,13 +85,6 @@ pub(crate) fn shared_parameters<'a>(cells: impl IntoIterator<Item = &'a Cell>) -
         .join(", ")
 }
 
-/// The replicas and the durability of these rows in words, for a table that has a row for each system and no column for either.
-pub(crate) fn replicas_and_durability(cells: &[&Cell]) -> String {
-    let replicas = usual_and_exceptions(cells, |cell| counted(&cell.replicas.to_string(), "replica"));
-    let durability = usual_and_exceptions(cells, |cell| format!("durability `{}`", cell.durability.name()));
-    format!("{replicas}, {durability}")
-}
-
 /// The value that most systems have, and then the others with their systems: ``3 replicas (`pbft`: 4 replicas)``.
 pub(crate) fn usual_and_exceptions(cells: &[&Cell], describe: fn(&Cell) -> String) -> String {
     let mut systems: BTreeMap<String, Vec<String>> = BTreeMap::new();

@@ -7,39 +7,32 @@
 //! |---|---|
 //! | `ranking PLAN SYSTEM` | one line for each system: saturated throughput, its ratio to SYSTEM, capacity, and latency at the common rate |
 //! | `repeats PLAN SYSTEM`, `changes PLAN SYSTEM` | those ratios in the runs of `results/repeats`; how far their other figures differ |
-//! | `summary PLAN` | one row for each system: its capacities, and its latency and processor time if all rounds have a common rate; with `chart PLAN` |
-//! | `headline PLAN` | that table without ranges, p99.9 and columns of lower bounds, and with its conditions |
-//! | `headline RATES FAULTS CAPACITY PREDICTION` | four plans in one table, by guarantee |
 //! | `grid PLAN PARAMETER FIGURE`, `sweep PLAN` | a figure for each value of a parameter; a chart of the first parameter |
 //! | `matrix PLAN FIGURE` | a figure for each cell and system; the cells have the order of `in` |
 //! | `ratio-matrix PLAN SYSTEM`, `heat-map PLAN SYSTEM` | the same for throughput relative to SYSTEM, as a table and as a chart |
 //! | `matrix PLAN FIGURE without SYSTEM`, `ratio-matrix PLAN SYSTEM without SYSTEM` | those tables without one column |
 //! | `groups PLAN` | the gain and the price of each number of groups |
 //! | `drift PLAN`, `course PLAN` | the first tenth of the window beside the last; charts of throughput, latency and memory over time |
-//! | `sites PLAN`, `site-means PLAN` | latencies of clients that are at several sites at once; their means |
+//! | `site-means PLAN` | the mean latencies of clients that are at several sites at once |
 //! | `site-grid PLAN` | their medians, with a column for each site |
 //! | `losses PLAN` | the outage and the worst site while a site is lost |
 //! | `conflicts PLAN` | latency and the share of the fast path, over the choice of keys |
 //! | `chart PLAN` | latency over load, if the run has four rounds |
 //! | `overview PLAN` | two charts: the ratios of throughput, and p50 and p99 |
 //! | `capacity PLAN` | the capacities that the run found, with that chart |
-//! | `confirmation PLAN` | each capacity before and after its confirmation in a longer window |
-//! | `overload PLAN` | what the systems did under more than their capacity |
-//! | `answer PLAN CELL` | a sentence: the throughput of each system in that cell, relative to the floor |
-//! | `table PLAN`, `rows PLAN [CELL]` | the most important columns; all columns |
+//! | `table PLAN` | the most important columns |
 //! | `ladder PLAN CELL` | the processor time that each layer adds |
 //! | `cost PLAN CELL`, `throughput PLAN`, `errors PLAN` | a chart: processor time by role; throughput; the errors of clocks |
 //! | `freshness PLAN` | the freshness of reads |
 //! | `ratios PLAN [SYSTEM]` | the plan's systems relative to SYSTEM, or to the unreplicated floor, paired by round |
 //! | `settings PLAN CELL` | the systems in all other cells relative to themselves in CELL, paired by round; with a chart if CELL is `default` |
-//! | `regions PLAN` | latencies by site of the clients, as a chart and as a table |
 //! | `faults [PLAN]` | the effects of faults as a chart and as a table, in one plan or in all |
 //! | `fault-grid PLAN FIGURE`, `recovery PLAN` | one effect for each system and kind of fault; the chart alone |
 //! | `partitions PLAN` | the partial partitions of the Omni-Paxos paper, beside its results |
 //! | `study NAME` | the newest study of that name |
 //! | `prediction-errors` | the errors in the study `prediction-cases`, as a scatter plot |
 //! | `runs` | all runs by host and commit, with their duration and what the noise check saw |
-//! | `campaigns [cores\|stack]`, `campaign SYSTEM` | the newest campaign of each system, in both simulators or in one; the faults and events in one |
+//! | `campaigns [cores\|stack]` | the newest campaign of each system, in both simulators or in one |
 //! | `mutants` | the seeded bugs of each system |
 //! | `trials` | the trials of `qlab ab` |
 
@@ -48,9 +41,7 @@ use std::collections::BTreeSet;
 use super::caption::{self, Figures};
 use super::drawings::{self, Drawings, has_faults};
 use super::{
-    CHARTS, Found, confirmation, conflicts, drift, grid,
-    headline::Headline,
-    ladder,
+    CHARTS, Found, conflicts, drift, grid, ladder,
     matrix::Matrix,
     mutants, newest, newest_runs, partitions, ranking,
     repeats::{REPEATS, Repeats},
@@ -59,7 +50,6 @@ use super::{
 use crate::analysis::{bases, ratios::FLOOR, sites::Sited};
 use crate::format::{
     campaign::newest as newest_campaigns,
-    latencies::Latencies,
     numbers::ABSENT,
     origin::Origin,
     run_dir::{CELLS_FILE, PLAN_FILE},
@@ -70,19 +60,17 @@ use crate::tables::{
     layout::Layout,
     lost_sites, markdown,
     ratio_table::{self, RatioTable},
-    regions, sites,
-    summary::{self, Overview},
+    sites,
 };
 use crate::{
     Cell, Run, Study,
     charts::{self, sheet::Sheet, totals},
 };
 
-const UNKNOWN: &str = "unknown block; choose summary, overview, losses, conflicts, headline, chart, capacity, confirmation, overload, table, rows, \
-                       throughput, errors, freshness, ratios, regions, sites, site-means, site-grid, sweep, groups, drift, course, faults, recovery or \
-                       partitions with a PLAN; ranking, ratio-matrix, heat-map, repeats or changes with a PLAN and a SYSTEM; matrix or fault-grid with a \
-                       PLAN and a FIGURE; grid with a PLAN, a PARAMETER and a FIGURE; answer, ladder, cost or settings with a PLAN and a CELL; \
-                       campaign with a SYSTEM; study with a NAME; or runs, campaigns, mutants, prediction-errors or trials";
+const UNKNOWN: &str = "unknown block; choose overview, losses, conflicts, chart, capacity, table, throughput, errors, freshness, ratios, \
+    site-means, site-grid, sweep, groups, drift, course, faults, recovery or partitions with a PLAN; ranking, ratio-matrix, heat-map, \
+    repeats or changes with a PLAN and a SYSTEM; matrix or fault-grid with a PLAN and a FIGURE; grid with a PLAN, a PARAMETER and a \
+    FIGURE; ladder, cost or settings with a PLAN and a CELL; study with a NAME; or runs, campaigns, mutants, prediction-errors or trials";
 const NO_SITES: &str = "the run has no clients at several sites";
 
 /// A file with blocks.
@@ -114,11 +102,6 @@ impl Document<'_> {
                 let study = Study::newest(&found.dir, scatter::CASES).map_err(|error| error.to_string())?;
                 self.add_of(scatter::CASES, "scatter", scatter::chart(&study)?.draw(Sheet::FRONT))
             }
-            ["campaign", system] => campaigns
-                .iter()
-                .find(|campaign| campaign.system == system)
-                .map(|campaign| markdown::table(&campaign::coverage(campaign)))
-                .ok_or_else(|| format!("no campaign of {system:?} is in results")),
             ["study", name] => {
                 let study = Study::newest(&found.dir, name).map_err(|error| error.to_string())?;
                 let (table, shared) = study.table_and_shared();
@@ -138,25 +121,12 @@ impl Document<'_> {
                 let text = parts.collect::<Result<Vec<_>, _>>()?.join("\n");
                 Ok(if text.is_empty() { "No run with faults is committed.\n".to_owned() } else { text })
             }
-            ["headline", rates, faults, measured, predicted] => {
-                let run = |plan| newest(plan, &found.runs);
-                let headline = Headline {
-                    rates: &run(rates)?.cells,
-                    latencies: &Latencies::read(run(rates)?).map_err(|error| error.to_string())?,
-                    faults: &run(faults)?.cells,
-                    measured: &run(measured)?.cells,
-                    predicted: &run(predicted)?.cells,
-                    tolerates: found.tolerates,
-                };
-                Ok(markdown::wide_table(headline.layout()?))
-            }
             ["repeats", plan, base] => Ok(repeats(plan, base)?.ratios(&format!("{}{REPEATS}", self.results))),
             ["changes", plan, base] => Ok(markdown::wide_table(repeats(plan, base)?.changes())),
             [kind, plan, ref rest @ ..] => {
                 let run = newest(plan, &found.runs)?;
-                let (arguments, cells) = match (kind, rest) {
-                    (_, [arguments @ .., "in", names]) => (arguments, select(&run.cells, names)?),
-                    ("rows", [name]) => (&[][..], select(&run.cells, name)?),
+                let (arguments, cells) = match rest {
+                    [arguments @ .., "in", names] => (arguments, select(&run.cells, names)?),
                     _ => (rest, run.cells.clone()),
                 };
                 let words = [&[kind][..], arguments].concat();
@@ -173,7 +143,6 @@ impl Document<'_> {
         let over_time =
             || samples::slices(run, cells).map(|it| charts::recovery::whole(cells, &it).draw(sheet));
         let chart = match *words {
-            ["answer", cell] => return summary::answer(cells, cell).map(|text| origin.labelled(text)),
             ["chart"] => return Ok(self.add_whole(run, "load")?.trim_end().to_owned() + "\n"),
             ["overview"] => return Ok(self.add_whole(run, "ratios")? + &self.add_whole(run, "latencies")?),
             ["heat-map", base] => {
@@ -184,10 +153,6 @@ impl Document<'_> {
             ["cost", cell] => return self.add(run, "cost", charts::cost::draw_on(sheet, cell, cells)),
             ["throughput"] => return self.add(run, "throughput", totals::throughput(sheet, cells)),
             ["errors"] => return self.add(run, "errors", totals::clock_errors(sheet, cells)),
-            ["headline"] => {
-                let table = self.overview(run, cells)?.headline(&run.manifest);
-                return Ok(markdown::table(&table.labelled(origin)));
-            }
             ["sweep"] => return self.add(run, "sweep", charts::sweep::first(cells)),
             ["course"] => {
                 let readings = run.memory().map_err(|error| error.to_string())?;
@@ -195,8 +160,8 @@ impl Document<'_> {
                 return Ok(self.add(run, "course", course)? + &self.add(run, "memory", memory)?);
             }
             ["faults"] => self.add(run, "recovery", over_time()?)?,
-            ["summary" | "capacity"] => self.add_whole(run, "load")?,
-            ["site-means" | "regions"] => self.add_whole(run, "regions")?,
+            ["capacity"] => self.add_whole(run, "load")?,
+            ["site-means"] => self.add_whole(run, "regions")?,
             ["table"] => self.add_whole(run, "spread")?,
             ["settings", bases::DEFAULT] => self.add_whole(run, "effects")?,
             _ => String::new(),
@@ -236,22 +201,17 @@ impl Document<'_> {
                 groups::layout(cells, Extent::Book).ok_or("the run has no groups")?,
                 Figures::MediansWithRatios,
             ),
-            ["sites"] => medians(sites::layouts(cells, false)[0].take().ok_or(NO_SITES)?),
             ["site-means"] => medians(sites::layouts(cells, false)[2].take().ok_or(NO_SITES)?),
             ["losses"] => medians(lost_sites::worst(&Sited::all(cells)).ok_or("the run has no lost site")?),
             ["conflicts"] => medians(conflicts::layout(cells)?),
-            ["summary"] => captioned(self.overview(run, cells)?.table()),
             ["capacity"] => {
                 (capacity::table(cells, false).ok_or("the run has no capacities")?, Figures::Capacities)
             }
-            ["confirmation"] => captioned(confirmation::layout(cells)?),
-            ["overload"] => captioned(capacity::overloads(cells)),
             ["ladder", cell] => (
                 ladder::layout(&run.manifest, cells, cell)?,
                 Figures::Named { name: "metric of a system".to_owned(), statistic: "median" },
             ),
             ["table"] => medians(figures::all(cells, Extent::Book).layout),
-            ["rows"] => medians(Layout::of(cells)),
             ["freshness"] => medians(figures::freshness(cells, Extent::Book).layout),
             ["ratios"] => of_systems(cells, FLOOR)?,
             ["ratios", base] => of_systems(cells, base)?,
@@ -260,17 +220,11 @@ impl Document<'_> {
             }
             ["settings", base] => ratios(ratio_table::settings(cells, base), base),
             ["partitions"] => medians(partitions::layout(cells)?),
-            ["regions"] => medians(regions::table(cells)),
             ["faults"] => {
                 medians(fault_table::table(cells, Extent::Book).ok_or("the run has no faults")?.layout)
             }
             _ => return Err(UNKNOWN.to_owned()),
         })
-    }
-
-    fn overview<'c>(&self, run: &Run, cells: &'c [Cell]) -> Result<Overview<'c>, String> {
-        let latencies = Latencies::read(run).map_err(|error| error.to_string())?;
-        Overview::of(cells, latencies, self.found.tolerates, samples::applies_to(run))
     }
 
     /// Keeps a chart of a run, and returns it as a paragraph; empty if there is no such chart, or if this file already shows it.

@@ -174,7 +174,6 @@ metrics! {
     OPERATIONS = THROUGHPUT.shown("ops/s");
     RANK = derived("rank", Count, "the place among the systems of the cell; `=` marks a shared one", "rank");
     FAILED = derived("failed", Count, "operations that were refused, never sent or left with an unknown outcome, in all rounds", "failed");
-    TOLERATES = derived("tolerates", Text, "the faults under which the system keeps its guarantee", "tolerates");
     GUARANTEE = derived("guarantee", Text, "`strong` means linearizable; `eventual` means that reads may be stale", "guarantee");
     REPLICA_SITES = derived("sites", Text, "sites of the replicas", "replicas at");
     CLIENT_SITE = derived("client_site", Text, "site of the clients", "clients at");

@@ -111,17 +111,4 @@ impl Prediction {
         }
         self
     }
-
-    /// The resource that limits the row, in words: `the leader's link`.
-    pub(crate) fn limit(&self) -> Option<String> {
-        let Bottleneck { resource, replica, is_saturated, .. } = self.bottleneck.as_ref()?;
-        let owner = match replica.map(usize::from) {
-            Some(id) if self.replicas.get(id).is_some_and(|it| it.leads) => "the leader's".to_owned(),
-            Some(id) => format!("replica {id}'s"),
-            None => "the".to_owned(),
-        };
-        let name = ["loop", "journal", "processor", "disk", "syncs", "link", "clients", "distance"]
-            [*resource as usize];
-        Some(format!("{}{owner} {name}", if *is_saturated { "" } else { "busiest: " }))
-    }
 }

@@ -137,7 +137,7 @@ fn a_predicted_cell_keeps_its_name_in_every_output() {
         slices.iter_mut().for_each(|it| it.cell = name.into());
         // The answers name a cell only for a reason.
         cells[0].faults[0].at_ns = None;
-        let root = Book::of(&["rows a"]).with("a", &all_predicted(cells, "lan"), &slices);
+        let root = Book::of(&["table a"]).with("a", &all_predicted(cells, "lan"), &slices);
         let run = Run::read_all(&root.path("results")).unwrap().remove(0);
         let mut files = export(&select(run.clone(), &[]).unwrap(), &root.path("out")).unwrap();
         files.push(write_page(&run).unwrap());

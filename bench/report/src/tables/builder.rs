@@ -206,11 +206,11 @@ impl Line<'_> {
         ranged(&Quantity::of_metric(metric), &self.rounds)
     }
 
-    /// A quantile of the merged histograms. With `is_strict`, it needs as many samples as the book asks for.
-    pub(crate) fn merged_entry(&self, latencies: &Latencies, metric: Metric, is_strict: bool) -> Entry {
+    /// A quantile of the merged histograms.
+    pub(crate) fn merged_entry(&self, latencies: &Latencies, metric: Metric) -> Entry {
         let quantity = Quantity::of_metric(metric);
         let all = quantity.times().and_then(|it| latencies.merged(&self.cells, it)).unwrap_or_default();
-        let all = if is_strict { all.published(all.count) } else { all };
+
         number(or_absent(quantity.among(&all), quantity.form_in_column()))
     }
 }

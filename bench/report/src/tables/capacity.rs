@@ -88,20 +88,6 @@ pub(crate) fn table(cells: &[Cell], with_estimates: bool) -> Option<Layout> {
     Some(table.failures(Capacity::failed).layout(caption))
 }
 
-/// What systems did under more than their capacity.
-pub(crate) fn overloads(cells: &[Cell]) -> Layout {
-    let mut capacities = capacities(cells);
-    capacities.retain(|it| it.overload().is_some());
-    let caption = "Clients offer 1.5 times the capacity that the first round found, for two seconds. overload: the throughput meanwhile, \
-                   relative to that capacity. One round.";
-    Table::of(&capacities)
-        .column(SYSTEM, |it| word(it.system))
-        .figures(Quantity::columns(Section::Overloads, cells), Capacity::figure)
-        .column(DRAINED, Capacity::drained)
-        .failures(Capacity::failed_in_overload)
-        .layout(caption.to_owned())
-}
-
 /// Operations without a result, as the detail of an entry.
 pub(crate) fn failures(failed: u64) -> String {
     if failed == 0 { String::new() } else { format!("{} failed", count(failed as f64)) }

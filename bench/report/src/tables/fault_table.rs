@@ -161,7 +161,7 @@ mod tests {
     use super::*;
     use crate::internal::{Extras, Outage};
     use crate::metrics::MEANWHILE;
-    use crate::tables::{latex, markdown};
+    use crate::tables::{figures, latex, markdown};
     use crate::testing::{assert_golden, cell, fault, fault_run};
 
     #[test]
@@ -181,8 +181,8 @@ mod tests {
         let (mut cells, _) = fault_run();
         assert_ne!(Layout::of(&cells).headings.last().unwrap(), "failed");
         (cells[0].errors, cells[0].unknown, cells[0].faults[0].failed) = (100, 20, 120);
-        for table in [Layout::of(&cells), layout(&cells).unwrap()] {
-            for table in [table.brief(), table] {
+        for extent in [Extent::Whole, Extent::Brief] {
+            for table in [figures::all(&cells, extent).layout, table(&cells, extent).unwrap().layout] {
                 assert_eq!(
                     (&table.headings.last().unwrap()[..], table.row(0).pop()),
                     ("failed", Some("120"))
@@ -249,14 +249,18 @@ mod tests {
     fn tables_without_ranges_count_the_rounds_without_a_recovery() {
         let cells = [Some(7), None, Some(19)]
             .map(|recovered_ns| Cell { faults: vec![FaultEffect { recovered_ns, ..fault() }], ..cell() });
-        let whole = layout(&cells).unwrap();
-        for text in [markdown::table(&whole.brief()), latex::table(&whole)] {
+        let (whole, brief) = (layout(&cells).unwrap(), table(&cells, Extent::Brief).unwrap().layout);
+        for text in [markdown::table(&brief), latex::table(&whole)] {
             assert!(text.contains("ns (not 1/3)"), "{text}");
         }
     }
 
     /// The table of rounds with outages of so many seconds, each of which may have been cut off.
     fn of_outages(rounds: &[(u64, bool)]) -> Layout {
+        with_extent(rounds, Extent::Whole)
+    }
+
+    fn with_extent(rounds: &[(u64, bool)], extent: Extent) -> Layout {
         let round = |&(seconds, is_cut_off): &(u64, bool)| {
             let ns = Some(seconds * 1_000_000_000);
             let (recovered_ns, recovered_min_ns) = if is_cut_off { (None, ns) } else { (ns, None) };
@@ -266,7 +270,7 @@ mod tests {
             Extras { outages: vec![outage], ..Extras::default() }.store(&mut cell);
             cell
         };
-        layout(&Vec::from_iter(rounds.iter().map(round))).unwrap()
+        table(&Vec::from_iter(rounds.iter().map(round)), extent).unwrap().layout
     }
 
     #[test]
@@ -289,8 +293,8 @@ mod tests {
 
     #[test]
     fn retries_are_shown_even_in_brief_tables() {
-        let whole = of_outages(&[(1, false), (5, false), (2, false)]);
-        for table in [whole.brief(), whole] {
+        for extent in [Extent::Brief, Extent::Whole] {
+            let table = with_extent(&[(1, false), (5, false), (2, false)], extent);
             assert_eq!(
                 (&table.headings.last().unwrap()[..], table.row(0).pop()),
                 ("client\nretries", Some("2"))

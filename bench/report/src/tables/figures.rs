@@ -149,7 +149,7 @@ mod tests {
     fn a_brief_table_keeps_a_verdict_of_all_rows_if_it_is_a_violation() {
         let has_verdict = |verdict| {
             let cells = ["raft", "pbft"].map(|system| Cell { verdict, ..cell_of(system, 1, 2e3) });
-            Layout::of(&cells).brief().headings.iter().any(|it| it == VERDICT.heading)
+            all(&cells, Extent::Brief).layout.headings.iter().any(|it| it == VERDICT.heading)
         };
         assert_eq!([Verdict::Linearizable, Verdict::Violated].map(has_verdict), [false, true]);
     }

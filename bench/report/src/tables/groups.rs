@@ -315,7 +315,7 @@ mod tests {
     use crate::format::extras::Extras;
     use crate::{
         Verdict,
-        capacity::name_at,
+        testing::name_at,
         testing::{cell_of, searched},
     };
 

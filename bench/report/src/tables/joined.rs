@@ -36,7 +36,7 @@ pub(crate) fn layout(cells: &[Cell], histograms: &Latencies) -> Option<Layout> {
         table = table.column(*metric, |it| it.ranged(*metric));
     }
     table = table
-        .merged(P99, |it, metric| it.merged_entry(histograms, metric, false))
+        .merged(P99, |it, metric| it.merged_entry(histograms, metric))
         .only_if(all.iter().any(|it| it.repeats > 1))
         .column(CPU, |it| it.ranged(CPU))
         .if_known()

@@ -1,13 +1,8 @@
-//! Latency of each system by the site of its clients: the median that was measured, and the one that follows from the distances alone.
+//! The rows whose clients have one site.
 
 use crate::Cell;
 use crate::analysis::view::Line;
-use crate::format::{
-    metrics::{CLIENT_SITE, EXPECTED_P50, LEADER_SITE, P50, P99, SYSTEM},
-    numbers::ABSENT,
-};
-use crate::tables::builder::Table;
-use crate::tables::layout::{Layout, word};
+use crate::format::metrics::CLIENT_SITE;
 
 /// The rows whose clients have one site, by that site, the fastest systems first.
 pub(crate) fn by_site(cells: &[Cell]) -> Vec<Line<'_>> {
@@ -20,19 +15,6 @@ pub(crate) fn by_site(cells: &[Cell]) -> Vec<Line<'_>> {
 
 pub(crate) fn site<'a>(line: &Line<'a>) -> &'a str {
     &line.first.switches[CLIENT_SITE.id]
-}
-
-/// One row for each site of clients and each system.
-pub(crate) fn table(cells: &[Cell]) -> Layout {
-    let lines = by_site(cells);
-    let mut table = Table::of(&lines)
-        .column(CLIENT_SITE, |it| word(site(it)))
-        .column(SYSTEM, |it| word(format!("`{}`", it.first.system)))
-        .column(LEADER_SITE, |it| word(it.first.leader_site.as_deref().unwrap_or(ABSENT)));
-    for metric in [EXPECTED_P50, P50, P99] {
-        table = table.column(metric, |it| it.bare(metric));
-    }
-    table.failures(|it| it.failed()).layout(String::new())
 }
 
 #[cfg(test)]
@@ -50,8 +32,7 @@ mod tests {
     #[test]
     fn systems_are_shown_by_the_site_of_their_clients() {
         let cells = [cell("raft", "virginia", 73), cell("raft", "ireland", 147), cell("abd", "ireland", 148)];
-        let table = table(&cells);
-        assert_eq!(table.column(0), ["ireland", "ireland", "virginia"]);
+        assert_eq!(Vec::from_iter(by_site(&cells).iter().map(site)), ["ireland", "ireland", "virginia"]);
         let svg = draw(Sheet::PAGE, &cells).unwrap();
         assert!(
             ["clients in ireland", "clients in virginia", "raft", "abd"].iter().all(|it| svg.contains(it))

@@ -15,7 +15,7 @@ use crate::{
     Activity, Cell, Clock, Code, Convergence, CpuByRole, Durability, FaultEffect, Freshness, Gossip, Health,
     Interference, LatencyKind, LatencyRecord, Machine, Manifest, Place, Quantiles, Quartet, Reason, Run,
     RunWriter, Slice, Status, Validity, Verdict, book,
-    capacity::{OBJECTIVE, name_at},
+    capacity::OBJECTIVE,
     layout::Layout,
     manifest::FORMAT,
     ratios::FLOOR,
@@ -153,6 +153,11 @@ impl Layout {
     pub(crate) fn column(&self, at: usize) -> Vec<&str> {
         self.rows.iter().map(|row| &row[at].value[..]).collect()
     }
+}
+
+/// The name of the row that measures a rate of `cell`; `again` for the second measurement of a rate that has failed once.
+pub(crate) fn name_at(cell: &str, load: &str, again: bool) -> String {
+    format!("{cell}/load={load}{}", if again { "/again" } else { "" })
 }
 
 /// A row of a search for a capacity, at this rate and with a p99 of this many milliseconds.
@@ -389,7 +394,7 @@ impl Book {
 
     /// The names of what was stale, or the error.
     pub(crate) fn refresh(&self, mode: book::Mode) -> Result<Vec<String>, String> {
-        let stale = book::refresh(self.0.path(), mode, |system| format!("faults of {system}"));
+        let stale = book::refresh(self.0.path(), mode);
         Ok(stale.map_err(|error| error.to_string())?.into_iter().map(|it| it.name).collect())
     }
 

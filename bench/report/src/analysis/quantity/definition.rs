@@ -76,7 +76,6 @@ pub(crate) enum Section {
     Freshness,
     Faults,
     Capacities,
-    Overloads,
     Sites,
     Losses,
     Server,

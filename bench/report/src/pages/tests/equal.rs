@@ -61,7 +61,7 @@ fn entries(text: &str, separators: [&str; 2], distance: usize) -> Vec<(String, S
 fn every_figure_of_a_row_is_equal_in_all_outputs() {
     // The median differs from the first round, the last, the mean, and the merged quantiles.
     let cells = [round(1, 1), round(2, 2), round(3, 30)];
-    let root = Book::of(&["rows a", "table a", "faults a", "sites a"]).with("a", &cells, &[]);
+    let root = Book::of(&["table a", "faults a", "losses a"]).with("a", &cells, &[]);
     let (mut run, out) = (Run::read_all(&root.path("results")).unwrap().remove(0), root.path("out"));
     run.cells = cells.to_vec();
     let files = export(&select(run.clone(), &[]).unwrap(), &out).unwrap();
@@ -113,6 +113,13 @@ fn every_figure_of_a_row_is_equal_in_all_outputs() {
                 assert!(output < 3 || latex.contains(&escape(&text)), "{heading} in {latex}");
                 found[output] += 1;
             }
+        }
+        // The stored run has no columns for counters.
+        if !figure.is_of_counters() {
+            let block = format!("matrix a {}", figure.typed());
+            let matrix = Book::of(&[&block]).with("a", &cells, &[]).text();
+            assert!(matrix.contains(&format!("| saturated | {text} |")), "{block}: {matrix}");
+            found[2] += 1;
         }
         for (output, json, path) in [(4, &compared, "/absolute/before"), (5, &trend, "/points/0/value")] {
             for it in json["figures"].as_array().unwrap().iter().filter(|it| it["figure"] == figure.id()) {
