@@ -165,7 +165,8 @@ impl Trial<'_> {
             place: point.place.clone(),
             round: self.slot.round,
             replicas: point.replicas,
-            durability: point.durability,
+            // A cluster that already runs has yet to say what it is.
+            durability: point.running.is_none().then_some(point.durability),
             value_bytes: number("value_bytes", point.values.mean().into()),
             read_fraction: point.mix.read_fraction(),
             keys: number("keys", point.keys.into()),

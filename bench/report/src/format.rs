@@ -10,8 +10,7 @@ pub(crate) mod conditions;
 pub(crate) mod congestion;
 pub(crate) mod costs;
 pub(crate) mod course;
-mod earlier_faults;
-pub(crate) mod extras;
+
 pub(crate) mod fault_effect;
 pub mod faults;
 pub mod files;
@@ -28,7 +27,7 @@ pub(crate) mod network;
 pub mod numbers;
 pub(crate) mod operations;
 pub(crate) mod origin;
-pub(crate) mod outage;
+
 pub(crate) mod output;
 pub mod place;
 pub(crate) mod prediction;
@@ -40,5 +39,7 @@ pub mod slices;
 pub mod study;
 pub(crate) mod tail;
 pub(crate) mod turn;
+mod turns;
+pub(crate) mod upgrade;
 pub mod utc;
 pub mod validate;

@@ -11,10 +11,10 @@ pub use crate::analysis::{
 };
 pub use crate::format::{
     by_site::{AtSite, SiteLoss},
+    cell::Server,
     conditions::{Conditions, Probed, SYNC_NS_MIN},
     congestion::{CONGESTION, limiting_share},
     costs::{COSTS_PATH, CostRow},
-    extras::{Extras, Server},
     faults::has_struck,
     groups::{Busiest, GROUPS, NO_COMMON_ORDER},
     lines::TableLine,
@@ -22,7 +22,6 @@ pub use crate::format::{
     network::{Hardware, Network, NetworkHost},
     operations::{Kind, Outcome, Sample, Sampled},
     origin::Origin,
-    outage::Outage,
     prediction::{Bottleneck, Doubled, Prediction, ReplicaUse, Resource},
     recovery::{DEGRADED_SHARE, Recovery},
     run_dir::{

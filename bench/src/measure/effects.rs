@@ -11,7 +11,7 @@ use qlab_loadgen::answers::Answers;
 use qlab_loadgen::internal::Silence;
 use qlab_loadgen::recorder::{Recorder, Slice};
 use qlab_loadgen::window::Window;
-use qlab_report::internal::{DEGRADED_SHARE, Outage, Recovery};
+use qlab_report::internal::{DEGRADED_SHARE, Recovery};
 use qlab_report::quantiles::is_known;
 use qlab_report::{FaultEffect, OUTAGE, OVERLOAD_KIND};
 
@@ -39,37 +39,34 @@ pub fn outage(recorder: &Recorder, kind: Loop) -> Option<FaultEffect> {
     Trace::of(recorder, kind).outage()
 }
 
-/// The further metrics of each of `faults`, which are the [`effects`] of `strikes` or the [`outage`].
+/// Adds the parts of the outage, the lower bounds and the retries to `faults`, which are the [`effects`] of `strikes` or the [`outage`].
 /// `client_ns` gives the clients' part of a silence.
-pub(super) fn outages(
-    faults: &[FaultEffect],
+pub(super) fn describe_outages(
+    faults: &mut [FaultEffect],
     strikes: &[Strike],
     recorder: &Recorder,
     kind: Loop,
     client_ns: impl Fn(&Silence) -> Option<u64>,
-) -> Vec<Outage> {
+) {
     let (trace, window) = (Trace::of(recorder, kind), recorder.window());
     let first_ns = faults.iter().filter_map(|fault| Some(window.start_ns + fault.at_ns?)).min();
-    let mut outages = Vec::new();
-    for (place, fault) in faults.iter().enumerate() {
+
+    for (place, fault) in faults.iter_mut().enumerate() {
         let span = match strikes.get(place) {
             Some(strike) => span(strike, strikes, window),
             None => fault.at_ns.map(|at_ns| (window.start_ns + at_ns, window.end_ns)),
         };
         let (Some(span), Some(first_ns)) = (span, first_ns) else {
-            outages.push(Outage::default());
             continue;
         };
         let (silence, is_planned) = (recorder.longest_silence(span.0, span.1), place < strikes.len());
-        let mut outage = Outage::new(fault.unavailable_ns, client_ns(&silence).filter(|_| is_planned));
-        outage.retries = Some(recorder.retries(trace.slices(span)));
+        fault.client_ns = client_ns(&silence).filter(|_| is_planned);
+        fault.retries = Some(recorder.retries(trace.slices(span)));
         if fault.recovered_ns.is_none() {
-            outage.is_cut_off = silence.time_ns.end == span.1;
-            outage.recovered_min_ns = trace.recovered_min_ns(fault, first_ns, span);
+            fault.is_cut_off = silence.time_ns.end == span.1;
+            fault.recovered_min_ns = trace.recovered_min_ns(fault, first_ns, span);
         }
-        outages.push(outage);
     }
-    outages
 }
 
 /// The time in which the effects of a fault are counted; `None` if it did not strike in the window, which may have been cut short.
@@ -201,7 +198,7 @@ impl<'a> Trace<'a> {
                 .at_ns
                 .zip(strike.until_ns)
                 .and_then(|(at_ns, until_ns)| self.p99_ns((at_ns, until_ns + self.slice_ns))),
-            failed: 0,
+            ..FaultEffect::default()
         }
     }
 

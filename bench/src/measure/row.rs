@@ -6,7 +6,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::mix::Class;
-use qlab_report::internal::{Extras, MemoryReading, Sample};
+use qlab_report::internal::{MemoryReading, Prediction, Sample, Server};
 use qlab_report::quantiles::{is_known, samples};
 use qlab_report::tail::Course;
 use qlab_report::{
@@ -17,7 +17,7 @@ use qlab_system::Counter;
 
 use crate::cluster::used::Used;
 use crate::common::clock::milliseconds;
-use crate::measure::effects::{Loop, effects, outage, outages};
+use crate::measure::effects::{Loop, describe_outages, effects, outage};
 use crate::measure::expected::{expected_cost, expected_latency};
 use crate::measure::validity::{Facts, validity};
 use crate::measure::{Measurement, busiest, sites};
@@ -47,6 +47,10 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     if point.machine.tries() {
         counters.insert(FAILED_TRIES.name.to_owned(), recorder.total().mismatched);
     }
+    let outstanding = match point.load {
+        Load::Offered(Offered::Closed { outstanding }) if trial.saturates() => Some(outstanding),
+        _ => window.turns.as_ref().and_then(|turns| Some(turns.saturation.as_ref()?.outstanding())),
+    };
     let mut cell = Cell {
         interference: measured.interference,
         memory_peak_bytes: window.used.iter().filter_map(|used| used.memory_peak_bytes).max(),
@@ -58,48 +62,40 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         counters,
         gossip: measured.probed.gossip,
         clock: measured.probed.clock,
-        durability: measured.claims.durability.unwrap_or(point.durability),
+        durability: measured.claims.durability.or(point.running.is_none().then_some(point.durability)),
         verdict: measured.judgement.verdict,
         judged_ops: measured.judgement.judged_ops,
         validity,
         reasons,
         faults: if has_outage { Vec::from_iter(outage(recorder, kind)) } else { planned_faults },
-        ..if point.has_load() { of_load(trial, measured) } else { trial.row() }
-    };
-    let [read_ns, write_ns] = sites::reads_and_writes(recorder, cell.operations_per_request);
-    let lost = if survivors.is_some() { sites::lost(point) } else { Vec::new() };
-    let outages =
-        outages(&cell.faults, &measured.strikes, survivors.as_ref().unwrap_or(recorder), kind, |silence| {
-            sites::client_ns(measured, silence, |site| !lost.contains(&site))
-        });
-    let (by_site, prediction) = (sites::figures(point, measured), measured.prediction.clone());
-    let turns = window.turns.as_ref().map(|turns| turns.all.clone()).unwrap_or_default();
-    let outstanding = match point.load {
-        Load::Offered(Offered::Closed { outstanding }) if trial.saturates() => Some(outstanding),
-        _ => window.turns.as_ref().and_then(|turns| Some(turns.saturation.as_ref()?.outstanding())),
-    };
-    Extras {
-        read_ns,
-        write_ns,
-        server: window.server,
-        by_site,
-        outages,
-        turns,
+        server: window.server.filter(|server| *server != Server::default()),
+        by_site: sites::figures(point, measured),
         outstanding,
         ops_per_datagram: ops_per_datagram(measured),
-        busiest: busiest::of(trial, measured),
-        probed_stolen_share: measured.probed_stolen_share,
-        congested_share: busiest::congested_share(trial, measured),
+        busiest: busiest::of(trial, measured).rounded(),
         group_leaders: measured
             .leaders
             .iter()
             .filter(|_| point.groups > 1)
             .map(|it| it.map(|node| node as u16))
             .collect(),
-        prediction,
-        ..Extras::default()
+        congested_share: busiest::congested_share(trial, measured).filter(|share| share.is_finite()),
+        probed_stolen_share: measured.probed_stolen_share.filter(|share| share.is_finite()),
+        prediction: measured.prediction.clone().map(Prediction::rounded),
+        ..if point.has_load() { of_load(trial, measured) } else { trial.row() }
+    };
+    [cell.read_ns, cell.write_ns] = sites::reads_and_writes(recorder, cell.operations_per_request);
+    let lost = if survivors.is_some() { sites::lost(point) } else { Vec::new() };
+    describe_outages(
+        &mut cell.faults,
+        &measured.strikes,
+        survivors.as_ref().unwrap_or(recorder),
+        kind,
+        |silence| sites::client_ns(measured, silence, |site| !lost.contains(&site)),
+    );
+    if let Some(turns) = &window.turns {
+        cell.set_turns(turns.all.clone());
     }
-    .store(&mut cell);
     if cell.failed() > 0 {
         let slices = slices(&cell, measured);
         qlab_report::faults::count_failures(&mut cell, &slices);

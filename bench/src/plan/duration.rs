@@ -155,7 +155,7 @@ mod tests {
     use std::path::Path;
 
     use qlab_report::Run;
-    use qlab_report::internal::{Extras, limiting_share};
+    use qlab_report::internal::limiting_share;
 
     use crate::plan::Draft;
 
@@ -170,7 +170,7 @@ mod tests {
                 / plan.duration().as_secs_f64();
             let is_simulated = plan.points.iter().any(|point| point.subject.is_simulated());
             // A prediction takes as long as its threads compute, which a dry run says.
-            let is_predicted = Extras::of(&cells[0]).prediction.is_some();
+            let is_predicted = cells[0].prediction.is_some();
             // Behind a full congestion window, a backlog grows. The estimate leaves out the time to drain it.
             let congested = cells.iter().filter_map(limiting_share).count();
             let most = if is_predicted || 2 * congested > cells.len() { f64::INFINITY } else { 1.5 };

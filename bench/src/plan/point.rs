@@ -266,9 +266,7 @@ impl Point {
 
     /// The point whose rates confirm this one's capacity, in windows of this length.
     pub(crate) fn confirming(&self, window: Duration) -> Self {
-        let mut point = self.clone();
-        point.vary(qlab_report::place::CONFIRM, &Scalar::Text(qlab_input::written_duration(window)));
-        point
+        self.clone().after(Step::Confirm(window))
     }
 
     /// The same point on a cluster with twice as much of a resource. It has no objectives to keep.

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use qlab_report::internal::{Conditions, Extras, Probed, limiting_share};
+use qlab_report::internal::{Conditions, Probed, limiting_share};
 use qlab_report::numbers::{bytes, nanoseconds};
 use qlab_report::objective::Objective;
 use qlab_report::{Cell, Durability, Health, Limits, Machine, Reason};
@@ -100,7 +100,7 @@ pub fn of_machine(machine: &Machine, probed: &Probed, plan: &Plan, has_journals:
 
 /// A remark on all clusters that took turns with this row's. The kernel does not count for each of them.
 pub(super) fn of_turns(cell: &Cell) -> Option<String> {
-    let dropped = dropped_datagrams(cell).filter(|_| !Extras::of(cell).turns.is_empty())?;
+    let dropped = dropped_datagrams(cell).filter(|_| !cell.turns.is_empty())?;
     Some(format!("round {}, while clusters took turns: {dropped}", cell.round))
 }
 
@@ -113,14 +113,14 @@ fn dropped_datagrams(cell: &Cell) -> Option<String> {
 
 /// Remarks on a row. `round_trip` is the longest one between two of its processes.
 pub fn of_row(cell: &Cell, round_trip: Duration, tuning: Tuning) -> Vec<String> {
-    let dropped = dropped_datagrams(cell).filter(|_| Extras::of(cell).turns.is_empty());
+    let dropped = dropped_datagrams(cell).filter(|_| cell.turns.is_empty());
     let throttled = cell.interference.throttled_ns.filter(|time_ns| *time_ns > 0).map(|time_ns| {
         format!("the quota of CPU time stopped the processes for {}", nanoseconds(time_ns as f64))
     });
     let stream_per_s = f64::from(tuning.stream_window_bytes()) / round_trip.as_secs_f64();
     let operations_per_s = cell.offered_per_s.or(cell.throughput_per_s).unwrap_or_default();
     // Each group has streams of its own.
-    let busiest_group = Extras::of(cell).busiest.group;
+    let busiest_group = cell.busiest.group;
     let written_per_s = busiest_group.unwrap_or(1.0)
         * operations_per_s
         * (1.0 - cell.read_fraction)
@@ -220,7 +220,7 @@ mod tests {
     fn a_full_congestion_window_has_a_remark_that_names_the_controller() {
         let said = |share, congestion| {
             let mut cell = Cell::default();
-            Extras { congested_share: Some(share), ..Extras::default() }.store(&mut cell);
+            cell.congested_share = Some(share);
             of_row(&cell, Duration::ZERO, Tuning { congestion, ..Tuning::default() }).join("\n")
         };
         let cubic = said(0.8, Congestion::Cubic);
@@ -237,7 +237,7 @@ mod tests {
             of_row(&cell, Duration::ZERO, Tuning::default()).join("\n").contains("dropped 2261 datagrams")
         );
         let mut in_turns = cell.clone();
-        Extras { turns: vec![Default::default()], ..Extras::default() }.store(&mut in_turns);
+        in_turns.set_turns(vec![Default::default()]);
         assert_eq!(of_row(&in_turns, Duration::ZERO, Tuning::default()), [""; 0]);
         assert!(of_turns(&in_turns).unwrap().contains("dropped 2261") && of_turns(&cell).is_none());
         cell.fault_schedule = Some("pause-leader@1s/1s".into());

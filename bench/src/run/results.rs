@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use indicatif::ProgressBar;
-use qlab_report::internal::{Conditions, Extras, Mark, Origin};
+use qlab_report::internal::{Conditions, Mark, Origin};
 use qlab_report::{Cell, CellKey, Health, Manifest, Reason, RunWriter, Status, Verdict};
 
 use super::checkpoint::{CLUSTER_FILE, Carried, Resumed, Start, State};
@@ -116,7 +116,7 @@ impl<'a> Results<'a> {
 
     /// The highest number of a cycle of turns; 0 before the first.
     pub(super) fn last_cycle(&self) -> u32 {
-        self.cells().iter().flat_map(|cell| Extras::of(cell).turns).map(|turn| turn.cycle).max().unwrap_or(0)
+        self.cells().iter().flat_map(|cell| &cell.turns).map(|turn| turn.cycle).max().unwrap_or(0)
     }
 
     pub(super) fn note_rounds(&mut self, rounds: u32) {

@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use anyhow::Context;
-use qlab_report::internal::Extras;
 use qlab_report::{Cell, Reason, Verdict};
 
 use super::job::Job;
@@ -47,7 +46,7 @@ impl Runner<'_, '_> {
     fn first_search(&self, point: &Point) -> Search {
         let search = Search::new(self.plan.max_rate_per_s, point.running.is_some());
         let is_saturated = |row: &&Cell| {
-            row.round == 1 && row.system == point.system.to_string() && Extras::of(row).outstanding.is_some()
+            row.round == 1 && row.system == point.system.to_string() && row.outstanding.is_some()
         };
         let saturated =
             self.results.cells().iter().filter(is_saturated).filter_map(|row| row.throughput_per_s);

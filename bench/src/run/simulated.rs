@@ -40,7 +40,7 @@ pub fn measure(trial: &Trial<'_>, setup: &GossipSetup) -> anyhow::Result<Cell> {
     };
     Ok(Cell {
         replicas: setup.simulated_nodes,
-        durability: Durability::Memory,
+        durability: Some(Durability::Memory),
         load: String::new(),
         value_bytes: 0,
         gossip: Some(figures),

@@ -149,7 +149,7 @@ fn versions_in_turns_get_the_same_load_and_a_cell_with_faults_does_not_pass() {
     let row = &printed["rows"][0];
     assert_eq!(list(&row["rounds"]).len(), 6);
     for cell in list(&row["rounds"]).iter().flat_map(|round| [&round["old"], &round["new"]]) {
-        assert_eq!(cell["switches"]["(outstanding)"], row["outstanding"].to_string());
+        assert_eq!(cell["outstanding"], row["outstanding"]);
         assert_eq!(cell["verdict"], "linearizable");
     }
     // Equal versions are SLOWER now and then.

@@ -6,10 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::{fmt::Debug, fs, ops::RangeBounds, path::PathBuf};
 
 use qlab_report::{
-    Campaign, Cell, Run, Study, Validity, Verdict,
-    internal::{Disturbance, Extras},
-    run_dir::run_dirs,
-    spread::Spread,
+    Campaign, Cell, Run, Study, Validity, Verdict, internal::Disturbance, run_dir::run_dirs, spread::Spread,
 };
 
 use crate::{entries, in_repository};
@@ -102,7 +99,7 @@ fn run_of(plan: &str) -> Run {
 
 /// The part of the host's cores that a measurement used.
 fn busy_share(row: &Cell) -> f64 {
-    Extras::of(row).busiest.machine.unwrap()
+    row.busiest.machine.unwrap()
 }
 
 #[test]
@@ -228,7 +225,7 @@ fn workloads() {
     };
     within(27.5..28.5, [median("one-hot-key", "dynamo", &|it| it.freshness.values_per_read.unwrap())]);
     within(1.95..2.05, [bytes("95 % reads", "abd") / bytes("95 % reads", "dynamo")]);
-    let journal_share = |row: &Cell| Extras::of(row).busiest.journal.unwrap();
+    let journal_share = |row: &Cell| row.busiest.journal.unwrap();
     within(0.9.., ["abd", "epaxos", "dynamo", "gossip"].map(|it| median("64-kib", it, &journal_share)));
     let of_gossip =
         ["usual", "million keys", "one hot key"].map(|it| bytes(it, "gossip") / bytes(it, "raft"));

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use qlab_report::Run;
 use qlab_report::comparison::compare;
-use qlab_report::internal::{Conclusion, Extras, conclusion, text};
+use qlab_report::internal::{Conclusion, conclusion, text};
 
 use crate::{End, entries, in_repository, printed_in, qlab_in, shell, temp_dir};
 
@@ -33,11 +33,10 @@ fn a_system_that_loses_30_percent_of_its_throughput_is_named_and_does_not_pass()
         let mut after = before.clone();
         for cell in after.cells.iter_mut().filter(|it| it.system == system && it.cell == "saturated") {
             cell.throughput_per_s = cell.throughput_per_s.map(|per_s| 0.7 * per_s);
-            let mut extras = Extras::of(cell);
-            for turn in &mut extras.turns {
+
+            for turn in &mut cell.turns {
                 turn.operations = turn.operations * 7 / 10;
             }
-            extras.store(cell);
         }
         let comparison = compare(&before, &after).unwrap();
         let answer = comparison.answer();

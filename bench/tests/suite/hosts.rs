@@ -9,7 +9,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 use std::time::SystemTime;
 
-use qlab_report::internal::{Extras, Network};
+use qlab_report::internal::Network;
 use qlab_report::validate::validate;
 use qlab_report::{Run, Verdict};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
@@ -353,7 +353,7 @@ fn sites_of_host_machines_have_figures_of_their_own_and_are_stored() {
     let printed = run(&flags, &dir.path().join("out"));
     let (cell, network) = (&printed["cells"][0], Network::read(run_dir(&printed)).unwrap().unwrap());
     assert_eq!(Vec::from_iter(list(&cell["by_site"]).iter().map(|it| &it["site"])), ["a", "b"], "{cell}");
-    assert_eq!(Extras::of(&Run::read(run_dir(&printed)).unwrap().cells[0]).by_site.len(), 2);
+    assert_eq!(Run::read(run_dir(&printed)).unwrap().cells[0].by_site.len(), 2);
     assert!(
         network.hosts[4].site.as_deref() == Some("b") && network.hosts[4].mtus[0] > Some(1500),
         "{network:?}"

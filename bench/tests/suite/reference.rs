@@ -33,7 +33,7 @@ fn the_references_agree_with_the_code() {
 fn block(name: &str) -> String {
     let results = || {
         let files = "cell cell/durability cell/figures cell/validity cell/verdict course fault_effect faults limits manifest \
-                     operations outage output slices tail";
+                     operations output slices tail";
         Source::read(
             &Vec::from_iter(files.split(' ').map(|file| format!("bench/report/src/format/{file}.rs"))),
             "empty",

@@ -110,6 +110,8 @@ pub(crate) fn assert_has_keys(today: &str, file: &Path) {
         [".marks.", ".summary.reasons.", ".summary.validity."].iter().any(|it| key.starts_with(it))
             // A row has this key only after CPU steal.
             || key == ".cells.probed_stolen_share"
+            // `qlab ab` printed internal keys here, which no manual names. Their values are in the keys of `run --json`.
+            || [".switches.(", ".counters.in_turns.", ".counters.read_ns.", ".counters.write_ns."].iter().any(|it| key.contains(it))
     };
     let is_promised = |key: &&String| !key.ends_with(&format!(".{REMOVED}")) && !is_data(key);
     assert_eq!(earlier.difference(&today).filter(is_promised).collect::<Vec<_>>(), [""; 0], "{file:?}");
@@ -428,9 +430,8 @@ fn a_stored_sweep_has_its_groups_and_earlier_runs_have_one() {
             "{tables}"
         );
         for cell in run.cells.iter().filter(|cell| cell.switches.contains_key("groups")) {
-            let extras = qlab_report::internal::Extras::of(cell);
             let leaders = if cell.system == "unreplicated" { 0 } else { 2 };
-            assert!(extras.group_leaders.len() == leaders && extras.busiest.group >= Some(0.5), "{extras:?}");
+            assert!(cell.group_leaders.len() == leaders && cell.busiest.group >= Some(0.5), "{cell:?}");
         }
     }
 }
@@ -473,10 +474,7 @@ fn an_unknown_durability_stays_unknown_in_files_and_promises_nothing_in_programs
         serde_json::to_value(qlab_report::Output { run_dir: None, cells: running.cells.clone() }).unwrap();
     assert!(running.manifest.format == 6 && printed["cells"][0]["durability"] == "unknown", "{printed}");
     let read: qlab_report::Output = serde_json::from_value(printed).unwrap();
-    assert_eq!(
-        (read.cells[0].durability, &read.cells[0].switches),
-        (qlab_report::Durability::Memory, &running.cells[0].switches)
-    );
+    assert_eq!((read.cells[0].durability, &read.cells[0].switches), (None, &running.cells[0].switches));
 }
 
 #[test]

@@ -24,7 +24,7 @@ const CRATE_FOLDERS: [&str; 7] = [
 
 /// The outermost modules of a package, from the lowest. Those in one entry may import each other.
 const MODULE_FOLDERS: [(&str, &[&str]); 2] = [
-    ("bench/report", &["format", "analysis", "tables", "charts", "pages", "book", "compat", "internal"]),
+    ("bench/report", &["format", "analysis", "tables", "charts", "pages", "book", "internal"]),
     (
         "bench",
         &[
@@ -85,7 +85,7 @@ const NAMES_AS_DATA: &[(&str, &str, &str)] = &[
         "unreplicated raft multi-paxos paxos caspaxos pbft abd dynamo gossip etcd epaxos jolteon",
         "the colours",
     ),
-    ("bench/report/src/format/manifest/versions.rs", "etcd", "formats 1 to 3 have a field for its version"),
+    ("bench/report/src/format/manifest.rs", "etcd", "formats 1 to 3 have a field for its version"),
     ("bench/report/src/format/metrics.rs", "gossip clock", "keys in the JSON of a row"),
     ("bench/report/src/book/ladder.rs", "raft pbft", "the rows of the table of layers"),
     ("bench/report/src/analysis/configurations.rs", "raft", "the base of the ratios in the short table"),

@@ -23,7 +23,7 @@ pub(crate) fn common_rate(cells: &[Cell]) -> Option<&str> {
 
 /// The cell `default`, or the first one in which an option varies; without its load.
 pub(crate) fn base_setting(cells: &[Cell]) -> Option<String> {
-    let with_options = cells.iter().filter(|cell| cell.place().systems_with_options().next().is_some());
+    let with_options = cells.iter().filter(|cell| cell.place.systems_with_options().next().is_some());
     let default = cells.iter().find(|cell| setting(cell) == DEFAULT);
     default.or_else(|| with_options.min_by_key(|cell| order(&cell.cell))).map(setting)
 }
@@ -35,7 +35,7 @@ pub(crate) fn with_setting<'a>(cells: &'a [Cell], own: &Cell, base: &str) -> Opt
     let base = loads()
         .find(|row| row.load == own.load)
         .or_else(|| loads().find(|row| row.is_closed_loop() == own.is_closed_loop()))?;
-    let is_own = own.place().systems_with_options().all(|system| system == own.system);
+    let is_own = own.place.systems_with_options().all(|system| system == own.system);
     (base.read_fraction == own.read_fraction && is_own).then_some(base)
 }
 

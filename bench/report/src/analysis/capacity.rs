@@ -14,7 +14,7 @@ pub use self::steps::verdicts_in_words;
 use crate::analysis::objective::Objective;
 use crate::format::{
     numbers::{ABSENT, count},
-    place::{CONFIRM, SEARCH_PREFIX, Step},
+    place::{SEARCH_PREFIX, Step},
 };
 use crate::{Cell, FaultEffect, OVERLOAD_KIND, Place, Reason, Verdict};
 
@@ -119,7 +119,7 @@ impl<'a> Search<'a> {
             .copied()
             .filter(|cell| rate(cell) > reached || cell.fault_schedule.is_some())
             .collect();
-        let is_repeat = |cell: &Cell| cell.place().steps.contains(&Step::Repeat);
+        let is_repeat = |cell: &Cell| cell.place.steps.contains(&Step::Repeat);
         let first_passes = passes().filter(|cell| !is_repeat(cell));
         let before_repeat_per_s =
             at_rates().any(is_repeat).then(|| first_passes.map(rate).fold(0.0, f64::max));
@@ -173,7 +173,7 @@ impl<'a> Search<'a> {
 
 /// Whether a row measures a rate of a search again, with a window of another length.
 pub(crate) fn is_confirmation(cell: &Cell) -> bool {
-    cell.place().varied.contains_key(CONFIRM)
+    cell.place.confirmation().is_some()
 }
 
 /// The capacity of a system in one cell of a plan.
@@ -269,7 +269,7 @@ pub fn capacities(cells: &[Cell]) -> Vec<Capacity<'_>> {
             let mut searches: Vec<Search<'_>> =
                 rounds.values().map(|cells| Search::of(cells, objective)).collect();
             searches.sort_by(|a, b| by_rate(a.passed_per_s(), b.passed_per_s()));
-            let place = rounds.values().next()?[0].place().without_rate()?;
+            let place = rounds.values().next()?[0].place.without_rate()?;
             Some(Capacity { cell, system, objective, place, searches })
         })
         .collect();
@@ -341,10 +341,12 @@ mod tests {
 
     #[test]
     fn only_a_confirmed_rate_is_the_capacity() {
-        let long = |rate_per_s: f64, p99_ms| Cell {
-            cell: name_at("capacity/confirm=30s", &format!("open:{rate_per_s}"), false),
-            measure_ms: 30_000,
-            ..at(rate_per_s, p99_ms)
+        let long = |rate_per_s: f64, p99_ms| {
+            Cell { measure_ms: 30_000, ..at(rate_per_s, p99_ms) }.named(name_at(
+                "capacity/confirm=30s",
+                &format!("open:{rate_per_s}"),
+                false,
+            ))
         };
         for (confirmations, interval) in [
             (vec![long(2e3, 1)], "2k–4k"),
@@ -361,7 +363,7 @@ mod tests {
     #[test]
     fn a_repeated_search_counts_with_its_better_result_and_the_caption_says_so() {
         let in_round = |round, cell| Cell { round, ..cell };
-        let repeated = Cell { cell: name_at("capacity/repeat", "open:2000", false), ..at(2_000.0, 1) };
+        let repeated = at(2_000.0, 1).named(name_at("capacity/repeat", "open:2000", false));
         let cells = [at(1_000.0, 1), at(2_000.0, 20), repeated, in_round(2, at(2_000.0, 1))];
         let capacities = capacities(&cells);
         assert_eq!((capacities.len(), capacities[0].passed_per_s()), (1, Some(2_000.0)));
@@ -380,7 +382,7 @@ mod tests {
 
     #[test]
     fn a_rate_that_failed_once_and_then_passed_has_passed() {
-        let again = Cell { cell: name_at("capacity", "open:2000", true), ..at(2_000.0, 3) };
+        let again = at(2_000.0, 3).named(name_at("capacity", "open:2000", true));
         assert_eq!(capacities(&[at(2_000.0, 30), again, at(4_000.0, 30)])[0].interval(), "2k–4k");
     }
 
@@ -388,7 +390,7 @@ mod tests {
     fn rows_that_differ_only_in_their_rates_form_a_series() {
         let series = |name: &str| cell_of("raft", 1, 1.0).named(name).series();
         assert_eq!(series("a/load=open:9/replicas=5"), Some("a/replicas=5".into()));
-        assert_eq!(Cell { cell: name_at("a", "open:9", true), ..at(9.0, 1) }.series(), Some("a".into()));
+        assert_eq!(at(9.0, 1).named(name_at("a", "open:9", true)).series(), Some("a".into()));
         assert_eq!(series("a/replicas=5"), None);
     }
 
@@ -397,7 +399,7 @@ mod tests {
         let search = |objective: &str| {
             let mut cells = [at(1_000.0, 3), at(2_000.0, 30)];
             for cell in &mut cells {
-                cell.cell = name_at(&format!("a/load={SEARCH_PREFIX}{objective}"), &cell.load, false);
+                cell.rename(name_at(&format!("a/load={SEARCH_PREFIX}{objective}"), &cell.load, false));
                 cell.switches.insert(OBJECTIVE.into(), objective.into());
             }
             cells

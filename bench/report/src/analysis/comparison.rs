@@ -281,11 +281,11 @@ pub(crate) fn between(runs: [&Measured<'_>; 2], threshold: Option<f64>) -> Resul
     let renamed = runs[0].named_as(runs[1]);
     let runs = [renamed.as_ref().unwrap_or(runs[0]), runs[1]];
     // The code of a product does not change with this repository. Two versions of it say nothing about the conditions.
-    let versions = runs.map(|run| run.manifest.all_versions());
+    let versions = runs.map(|run| &run.manifest.versions);
     let systems = BTreeSet::from_iter(runs[0].cells.iter().map(|cell| &cell.system[..]));
     let products = systems.into_iter().filter(|system| runs[0].manifest.is_product(system));
     let is_same =
-        |product: &&str| versions[0].get(product).is_some_and(|it| versions[1].get(product) == Some(it));
+        |product: &&str| versions[0].get(*product).is_some_and(|it| versions[1].get(*product) == Some(it));
     let (mut same, changed): (Vec<&str>, Vec<&str>) = products.partition(is_same);
     // Without another system beside them, products are no controls, but what is measured.
     if runs[0]

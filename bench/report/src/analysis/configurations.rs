@@ -97,7 +97,7 @@ fn singles(cells: &[Cell]) -> Vec<Configuration<'_>> {
     };
     let mut all = Vec::new();
     for line in Line::fixed(cells) {
-        let mut own = single(line.first, &line.first.place(), line.first.load.clone());
+        let mut own = single(line.first, &line.first.place, line.first.load.clone());
         if line.first.is_closed_loop() {
             own.closed = Some(line);
         } else {
@@ -162,7 +162,7 @@ fn joined(mut singles: Vec<Configuration<'_>>) -> Option<Vec<Configuration<'_>>>
 
 fn differ_only_in_load(a: &Cell, b: &Cell) -> bool {
     let parameters = |it: &Cell| {
-        let mut switches = it.plain_switches();
+        let mut switches = it.switches.clone();
         switches.remove(OBJECTIVE);
         let requests =
             (it.value_bytes, it.read_fraction, it.keys, it.key_distribution.clone(), it.connections);
@@ -173,14 +173,13 @@ fn differ_only_in_load(a: &Cell, b: &Cell) -> bool {
 
 fn base(cells: &[Cell]) -> Base<'_> {
     let systems = BTreeSet::from_iter(cells.iter().map(|cell| &cell.system[..]));
-    if cells.iter().any(|cell| cell.place().cell == DEFAULT)
-        && cells.iter().any(|it| it.place().cell != DEFAULT)
+    if cells.iter().any(|cell| cell.place.cell == DEFAULT) && cells.iter().any(|it| it.place.cell != DEFAULT)
     {
         return Base::Default;
     }
-    let with_options = cells.iter().filter(|it| it.place().systems_with_options().next().is_some());
-    let sweeping = BTreeSet::from_iter(with_options.map(|it| it.place().cell.clone()));
-    if systems.len() < 2 || cells.iter().all(|it| sweeping.contains(&it.place().cell)) {
+    let with_options = cells.iter().filter(|it| it.place.systems_with_options().next().is_some());
+    let sweeping = BTreeSet::from_iter(with_options.map(|it| it.place.cell.clone()));
+    if systems.len() < 2 || cells.iter().all(|it| sweeping.contains(&it.place.cell)) {
         return Base::FirstSetting;
     }
     let floor = systems.iter().find(|system| **system == floor_of(system));

@@ -46,7 +46,7 @@ impl Setup<'_> {
         let of_machines = |value: fn(&Machine) -> String| distinct(machines.iter().map(|it| value(it)));
         let probed =
             |value: fn(&Probed) -> Option<String>| distinct(self.conditions.hosts.values().filter_map(value));
-        let versions = self.manifest.all_versions();
+        let versions = &self.manifest.versions;
         let time = |ms: u64| if design.rounds > 0 { format!("{ms} ms") } else { String::new() };
         vec![
             ("hosts", if machines.is_empty() { String::new() } else { machines.len().to_string() }),

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::format::extras::Extras;
 use crate::format::origin::Origin;
 use crate::{Cell, Interference};
 
@@ -33,11 +32,10 @@ pub struct Disturbance {
 impl Disturbance {
     /// That of the run with these rows.
     pub fn of(cells: &[Cell]) -> Self {
-        let kept = cells.iter().flat_map(Cell::turns).filter(|turn| !turn.is_replaced);
+        let kept = cells.iter().flat_map(|cell| &cell.turns).filter(|turn| !turn.is_replaced);
         let cycles = BTreeMap::from_iter(kept.map(|turn| (turn.cycle, turn.noise.is_some())));
         let windows = cells.iter().filter(|cell| !cell.is_in_turns());
-        let windows =
-            windows.filter_map(|it| noise_share(&it.interference, Extras::of(it).probed_stolen_share));
+        let windows = windows.filter_map(|it| noise_share(&it.interference, it.probed_stolen_share));
         let windows = windows.map(|share| share > WINDOW_FOREIGN_SHARE_MAX);
         let periods = Vec::from_iter(cycles.into_values().chain(windows));
         let is_real = Origin::of(cells) == Origin::Measured && !cells.iter().all(Cell::is_simulated);
@@ -98,7 +96,7 @@ mod tests {
         let turns = [(1, Some(Noise::Disk), true), (2, None, false), (3, Some(Noise::Hypervisor), false)]
             .map(|(cycle, noise, is_replaced)| Turn { cycle, noise, is_replaced, ..Turn::default() });
         let mut row = window(0.5);
-        Extras { turns: turns.into(), ..Extras::default() }.store(&mut row);
+        row.set_turns(turns.into());
         let Disturbance { periods, disturbed, .. } = Disturbance::of(&[row.clone(), row]);
         assert_eq!((periods, disturbed), (2, 1));
     }

@@ -120,7 +120,7 @@ fn switch(cell: &Cell, metric: &Metric) -> Option<String> {
 
 fn switches(cell: &Cell) -> Option<String> {
     let elsewhere = PARAMETERS.iter().map(|it| it.metric.id).chain([OBJECTIVE, UNKNOWN_DURABILITY.0]);
-    let others = cell.plain_switches().into_iter().filter(|(name, _)| elsewhere.clone().all(|it| it != name));
+    let others = cell.switches.iter().filter(|(name, _)| elsewhere.clone().all(|it| it != *name));
     others.map(|(name, value)| format!("{name}={value}")).reduce(|all, next| format!("{all} {next}"))
 }
 

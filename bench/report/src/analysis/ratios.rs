@@ -26,14 +26,14 @@ pub(crate) fn counterpart<'a>(
     system: &str,
 ) -> Option<&'a Cell> {
     let values = |cell: &Cell| -> Vec<(String, String)> {
-        cell.place().varied.iter().map(|(key, value)| (short_name(key).to_owned(), value.clone())).collect()
+        cell.place.varied.iter().map(|(key, value)| (short_name(key).to_owned(), value.clone())).collect()
     };
     let rows = cells.filter(|row| row.system == system);
     rows.clone().find(|row| row.cell == own.cell).or_else(|| {
-        let place = own.place();
+        let place = &own.place;
         let own_values = place.systems_with_options().next().map(|_| values(own))?;
         rows.filter(|row| {
-            row.load == own.load && (&row.place().cell, &row.place().steps) == (&place.cell, &place.steps)
+            row.load == own.load && (&row.place.cell, &row.place.steps) == (&place.cell, &place.steps)
         })
         .find(|row| values(row).iter().all(|value| own_values.contains(value)))
     })
@@ -89,7 +89,7 @@ impl Metric {
         match self {
             Self::Capacity => cell.offered_per_s,
             Self::Throughput if !cell.is_closed_loop() => None,
-            _ => Some(self.quantity()).filter(|it| it.is_shown(cell))?.of(&Round::without_extras(cell)),
+            _ => Some(self.quantity()).filter(|it| it.is_shown(cell))?.of(&Round::of(cell)),
         }
     }
 }
@@ -228,12 +228,12 @@ pub(crate) fn within_cycles(cells: &[Cell], pair: [&Cell; 2], quantity: &Quantit
         metrics::CPU => TurnFigure::CpuPerOp,
         _ => return None,
     };
-    let [side, base] = pair.map(|it| Some(it.turns()).filter(|turns| !turns.is_empty()));
+    let [side, base] = pair.map(|it| Some(&it.turns).filter(|turns| !turns.is_empty()));
     let (side, base) = (side?, base?);
     let direct = |side: &[Turn], base: &[Turn]| RoundRatio::of_cycles(&paired_turns(side, base), figure);
-    direct(&side, &base).or_else(|| {
-        let mut others = cells.iter().filter(|it| it.round == pair[0].round).map(Cell::turns);
-        others.find_map(|shared| Some(direct(&side, &shared)?.times(direct(&shared, &base)?)))
+    direct(side, base).or_else(|| {
+        let mut others = cells.iter().filter(|it| it.round == pair[0].round).map(|it| &it.turns);
+        others.find_map(|shared| Some(direct(side, shared)?.times(direct(shared, base)?)))
     })
 }
 

@@ -41,9 +41,8 @@ pub fn select(mut run: Run, conditions: &[(String, String)]) -> Result<Selection
         let values =
             Vec::from_iter(BTreeSet::from_iter(run.cells.iter().filter_map(|cell| value(cell, name))));
         if values.is_empty() {
-            let varied = BTreeSet::from_iter(
-                run.cells.iter().flat_map(|cell| cell.place().into_owned().varied.into_keys()),
-            );
+            let varied =
+                BTreeSet::from_iter(run.cells.iter().flat_map(|cell| cell.place.parameters().into_keys()));
             let names = Vec::from_iter(["system", "cell"].map(String::from).into_iter().chain(varied));
             return Err(format!("the rows do not vary {name}; they have {}", names.join(", ")));
         }
@@ -56,9 +55,9 @@ pub fn select(mut run: Run, conditions: &[(String, String)]) -> Result<Selection
     }
     let mut renamed = BTreeMap::new();
     for cell in &mut run.cells {
-        let mut place = cell.place().into_owned();
+        let mut place = cell.place.clone();
         place.varied.retain(|key, _| !fixed.iter().any(|name| is_named(key, name)));
-        if place.varied.len() < cell.place().varied.len() {
+        if place.varied.len() < cell.place.varied.len() {
             let shorter = place.name(&cell.load);
             renamed.insert(std::mem::replace(&mut cell.cell, shorter.clone()), shorter);
             cell.place = place;
@@ -70,8 +69,8 @@ pub fn select(mut run: Run, conditions: &[(String, String)]) -> Result<Selection
 fn value(cell: &Cell, name: &str) -> Option<String> {
     match name {
         "system" => Some(cell.system.clone()),
-        "cell" => Some(cell.place().cell.clone()),
-        _ => cell.place().varied.iter().find(|(key, _)| is_named(key, name)).map(|(_, value)| value.clone()),
+        "cell" => Some(cell.place.cell.clone()),
+        _ => cell.place.parameters().into_iter().find(|(key, _)| is_named(key, name)).map(|(_, value)| value),
     }
 }
 

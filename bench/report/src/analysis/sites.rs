@@ -50,12 +50,12 @@ impl<'a> Sited<'a> {
     }
 
     pub(crate) fn sites(&self) -> &[AtSite] {
-        &self.row.rounds[0].extras.by_site
+        &self.row.rounds[0].cell.by_site
     }
 
     pub(crate) fn at(&self, site: usize, figure: impl Fn(&AtSite) -> Option<u64>) -> Option<f64> {
         let figures =
-            self.row.rounds.iter().filter_map(|it| Some(figure(it.extras.by_site.get(site)?)? as f64));
+            self.row.rounds.iter().filter_map(|it| Some(figure(it.cell.by_site.get(site)?)? as f64));
         Some(Spread::of(figures)?.median)
     }
 

@@ -1,4 +1,4 @@
-//! A run as tables see it: its rows with their extras.
+//! A run as tables see it.
 
 use std::ops::Deref;
 

@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     fn settings_with_another_share_of_reads_are_not_behind_the_table() {
-        let of = |name: &str, read_fraction| Cell { cell: name.into(), read_fraction, ..cell() };
+        let of = |name: &str, read_fraction| Cell { read_fraction, ..cell() }.named(name);
         let cells = [of("default", 0.0), of("thrifty", 0.0), of("reads", 0.95)];
         assert_eq!(shown(&["settings", "default"], &cells), cells[..2]);
     }

@@ -15,10 +15,10 @@ use crate::tables::{
 pub(super) fn layout(cells: &[Cell], parameter: &str, figure: &str) -> Result<(Layout, Figures), String> {
     let quantity = quantity(figure)?;
     let fixed = Line::fixed(cells);
-    let has_cells = cells.iter().any(|cell| cell.place().cell != cells[0].place().cell);
+    let has_cells = cells.iter().any(|cell| cell.place.cell != cells[0].place.cell);
     let mut lines: BTreeMap<String, BTreeMap<String, &Line<'_>>> = BTreeMap::new();
     for row in &fixed {
-        let place = row.first.place();
+        let place = &row.first.place;
         let Some((key, value)) = place.varied.iter().find(|(key, _)| is_named(key, parameter)) else {
             continue;
         };

@@ -59,7 +59,7 @@ mod tests {
     use crate::{EchoCosts, Validity};
 
     fn measured(system: &str, cell: &str, cpu_us: f64) -> Cell {
-        Cell { cell: cell.to_owned(), cpu_us_per_op: Some(cpu_us), ..cell_of(system, 1, 1_000.0) }
+        Cell { cpu_us_per_op: Some(cpu_us), ..cell_of(system, 1, 1_000.0) }.named(cell)
     }
 
     #[test]

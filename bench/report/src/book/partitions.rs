@@ -52,7 +52,7 @@ pub(super) fn layout(cells: &[Cell]) -> Result<Layout, String> {
 }
 
 fn row(line: &Line<'_>) -> Result<Row, String> {
-    let (cell, has_option) = (line.first, !line.first.plain_switches().is_empty());
+    let (cell, has_option) = (line.first, !line.first.switches.is_empty());
     let foreign = || format!("{} is no part of the plan partitions", cell.key());
     let partition = PARTITIONS.iter().position(|name| cell.cell.starts_with(name)).ok_or_else(foreign)?;
     let contender =

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::analysis::objective::Objective;
-use crate::format::{extras::Extras, quantiles::is_published};
+use crate::format::quantiles::is_published;
 use crate::{Cell, Quantiles, Run, Slice};
 
 /// Runs of earlier formats were not planned for this rule, and keep their tables.
@@ -26,15 +26,12 @@ pub(super) fn thin(cells: &mut [Cell]) {
 
 /// Calls `change` with the quantiles of each histogram that tables show, and with a number that is the same in every round.
 fn visit(cell: &mut Cell, mut change: impl FnMut(usize, &mut Quantiles)) {
-    let mut extras = Extras::of(cell);
     let own = [&mut cell.response_ns, &mut cell.visible_ns, &mut cell.hand_off_ns, &mut cell.freed_ns];
     let of_clocks = cell.clock.iter_mut().flat_map(|it| [&mut it.bound_ns, &mut it.error_ns]);
     let of_sites =
-        extras.by_site.iter_mut().flat_map(|it| [&mut it.response_ns, &mut it.read_ns, &mut it.write_ns]);
-    let all =
-        own.into_iter().chain([&mut extras.read_ns, &mut extras.write_ns]).chain(of_clocks).chain(of_sites);
+        cell.by_site.iter_mut().flat_map(|it| [&mut it.response_ns, &mut it.read_ns, &mut it.write_ns]);
+    let all = own.into_iter().chain([&mut cell.read_ns, &mut cell.write_ns]).chain(of_clocks).chain(of_sites);
     all.enumerate().for_each(|(at, quantiles)| change(at, quantiles));
-    extras.store(cell);
 }
 
 /// The slices of these rows. A slice keeps its median in any case, so that a chart can show a fault.
@@ -67,10 +64,10 @@ mod tests {
             let mut cells = [1, 2].map(|round| cell_of("raft", round, 1.0));
             for cell in &mut cells {
                 cell.response_ns.count = count;
-                Extras { read_ns: cell.response_ns, ..Extras::default() }.store(cell);
+                cell.read_ns = cell.response_ns;
             }
             thin(&mut cells);
-            for it in [cells[0].response_ns, Extras::of(&cells[1]).read_ns] {
+            for it in [cells[0].response_ns, cells[1].read_ns] {
                 assert_eq!((it.p50.is_some(), it.p99.is_some(), it.p999), (true, has_p99, None));
             }
         }

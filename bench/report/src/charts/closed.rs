@@ -38,7 +38,7 @@ mod tests {
     fn points_follow_the_clients_also_where_the_throughput_falls() {
         let cells = [(64, 900.0), (1, 100.0), (512, 700.0)].map(|(clients, per_s)| {
             let load = format!("closed:{clients}");
-            Cell { cell: format!("cell/load={load}"), load, ..cell_of("raft", 1, per_s) }
+            Cell { load: load.clone(), ..cell_of("raft", 1, per_s) }.named(format!("cell/load={load}"))
         });
         let Chart { figures, key } = chart(&cells);
         let line = &figures[0].plots[0].1.last().unwrap().lines[0];

@@ -71,11 +71,10 @@ pub(super) fn lines(
         }
     }
     let lines = groups.into_iter().map(|((cell, system), by_x)| {
-        let shared =
-            by_x.values().flatten().map(|cell| cell.place().into_owned()).reduce(|mut shared, other| {
-                shared.varied.retain(|key, value| other.varied.get(key) == Some(value));
-                shared
-            });
+        let shared = by_x.values().flatten().map(|cell| cell.place.clone()).reduce(|mut shared, other| {
+            shared.varied.retain(|key, value| other.varied.get(key) == Some(value));
+            shared
+        });
         let points =
             by_x.iter().filter_map(|(x, cells)| Point::of(f64::from_bits(*x), cells, &figure)).collect();
         Line { system, cell, place: shared.unwrap_or_default(), points, ..Line::default() }

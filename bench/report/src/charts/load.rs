@@ -17,7 +17,6 @@ use crate::analysis::{
     ratios::Metric,
 };
 use crate::format::{
-    extras::Extras,
     latencies::{Latencies, Times},
     metrics::OFFERED,
     numbers::{ABSENT, count, nanoseconds},
@@ -146,9 +145,10 @@ pub(crate) fn published(cells: &[Cell], latencies: &Latencies) -> Option<String>
 /// The lowest rate from which on every curve had full cores. There, a latency shows the wait for a core more than the protocol.
 fn full_from_per_s(lines: &[Line<'_>]) -> Option<f64> {
     let is_full = |point: &&Point<'_>| {
-        let shares = point.cells.iter().filter_map(|cell| {
-            Some(Extras::of(cell).busiest.machine? + cell.interference.foreign_share.unwrap_or(0.0))
-        });
+        let shares = point
+            .cells
+            .iter()
+            .filter_map(|cell| Some(cell.busiest.machine? + cell.interference.foreign_share.unwrap_or(0.0)));
         Spread::of(shares).is_some_and(|it| it.median > FULL_SHARE)
     };
     let mut from_per_s = None;
@@ -257,9 +257,7 @@ mod tests {
         let from = |shares: [f64; 4]| {
             let mut cells = [at("raft", 1e3), at("raft", 4e3), at("pbft", 1e3), at("pbft", 2e3)];
             for (cell, share) in cells.iter_mut().zip(shares) {
-                let mut extras = Extras::default();
-                extras.busiest.machine = Some(share);
-                extras.store(cell);
+                cell.busiest.machine = Some(share);
                 cell.interference.foreign_share = Some(0.05);
             }
             full_from_per_s(&lines(&cells, Metric::P99))

@@ -38,8 +38,7 @@ pub(super) fn with_systems(all: &[(&str, Place)]) -> Vec<String> {
 
 /// The names of the bars of these rows. A bar has no mark, so its name states a doubt.
 pub(super) fn of_rows(rows: &[&Row<'_>]) -> Vec<String> {
-    let places =
-        Vec::from_iter(rows.iter().map(|row| (&row.first.system[..], row.first.place().into_owned())));
+    let places = Vec::from_iter(rows.iter().map(|row| (&row.first.system[..], row.first.place.clone())));
     with_systems(&places).into_iter().zip(rows).map(|(name, row)| name + &row.doubt().remark()).collect()
 }
 
@@ -62,7 +61,7 @@ mod tests {
                 ("b", "x/keys=1", "b"),
             ],
         ] {
-            let places = rows.map(|(system, cell, _)| (system, Place::of_earlier_format(cell, false)));
+            let places = rows.map(|(system, cell, _)| (system, crate::testing::cell().named(cell).place));
             assert_eq!(with_systems(&places), rows.map(|(.., name)| name));
         }
     }

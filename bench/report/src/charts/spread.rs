@@ -49,7 +49,7 @@ pub(crate) fn chart(cells: &[Cell]) -> Chart {
         cells
             .iter()
             .filter(|cell| cell.round == 1)
-            .filter_map(|cell| Some((cell.place().cell.clone(), Spread::of(cell)?)))
+            .filter_map(|cell| Some((cell.place.cell.clone(), Spread::of(cell)?)))
     };
     let has_sizes = |(name, spread): &(String, Spread<'_>)| {
         spreads().any(|(other_name, other)| {

@@ -49,7 +49,7 @@ fn line<'a>(row: &Row<'a>) -> Line<'a> {
     Line {
         system: &row.first.system,
         cell: row.first.cell.clone(),
-        place: row.first.place().into_owned(),
+        place: row.first.place.clone(),
         points,
         ..Line::default()
     }

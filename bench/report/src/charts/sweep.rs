@@ -24,7 +24,7 @@ pub(crate) fn first(cells: &[Cell]) -> Option<String> {
 pub(super) fn charts(cells: &[Cell]) -> Vec<(String, Chart)> {
     let cells: Vec<Cell> = cells.iter().filter(|cell| Objective::of(cell).is_none()).cloned().collect();
     let mut values: BTreeMap<String, BTreeSet<u64>> = BTreeMap::new();
-    for (parameter, value) in cells.iter().flat_map(|cell| cell.place().into_owned().varied) {
+    for (parameter, value) in cells.iter().flat_map(|cell| cell.place.varied.clone()) {
         values.entry(parameter).or_default().extend(number(&value).map(f64::to_bits));
     }
     let of_parameter = |(parameter, values): (String, BTreeSet<u64>)| {
@@ -48,7 +48,7 @@ pub(super) fn charts(cells: &[Cell]) -> Vec<(String, Chart)> {
 
 fn chart(cells: &[Cell], parameter: &str, x: &Axis) -> Option<Chart> {
     let place = |cell: &Cell| {
-        let place = cell.place();
+        let place = &cell.place;
         Some((place.without(parameter).name(&cell.load), number(place.varied.get(parameter)?)?))
     };
     let plot = |title: &str, form, figure: &dyn Fn(&Cell) -> Option<f64>| {
@@ -100,7 +100,7 @@ mod tests {
             let cells = [10, 100].map(|interval_ms| {
                 let mut cell = cell_of("gossip", 1, 1_000.0);
                 cell.visible_ns.p99 = Some(interval_ms * 1_000_000);
-                Cell { cell: format!("cell/gossip.round_interval_ms={interval_ms}"), verdict, ..cell }
+                Cell { verdict, ..cell }.named(format!("cell/gossip.round_interval_ms={interval_ms}"))
             });
             draw(&cells).unwrap().unwrap()
         };

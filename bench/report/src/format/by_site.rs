@@ -48,6 +48,13 @@ pub struct SiteLoss {
     pub expected_by_leader_ns: BTreeMap<String, u64>,
 }
 
+impl SiteLoss {
+    /// The part of `unavailable_ns` that is not the clients'.
+    pub(crate) fn protocol_ns(&self) -> Option<u64> {
+        Some(self.unavailable_ns?.saturating_sub(self.client_ns?))
+    }
+}
+
 impl AtSite {
     /// Whether no fault has taken these clients. Only such a site can be the worst, unless there is none.
     pub(crate) fn remains(&self) -> bool {

@@ -6,7 +6,6 @@ mod validity;
 mod verdict;
 
 use std::{
-    borrow::Cow,
     collections::{BTreeMap, BTreeSet},
     fmt,
 };
@@ -15,11 +14,18 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     durability::Durability,
-    figures::{Convergence, CpuByRole, Freshness},
+    figures::{Convergence, CpuByRole, Freshness, Server},
     validity::{Reason, Validity},
     verdict::Verdict,
 };
-use crate::format::tail::{Cause, Tail};
+use crate::format::{
+    by_site::AtSite,
+    fault_effect,
+    groups::{Busiest, GROUPS},
+    prediction::{self, Prediction},
+    tail::{Cause, Tail},
+    turn::{Totals, Turn},
+};
 use crate::{Activity, Clock, FaultEffect, Gossip, Interference, Place, Quantiles};
 
 /// The switch in which the rows of a search for a capacity name their objective.
@@ -27,7 +33,7 @@ pub const OBJECTIVE: &str = "objective";
 
 /// The switch of a row whose durability is unknown, with its value.
 #[doc(hidden)]
-pub const UNKNOWN_DURABILITY: (&str, &str) = ("durability", "unknown");
+pub const UNKNOWN_DURABILITY: (&str, &str) = ("durability", durability::UNKNOWN);
 
 /// The switch of a row whose replicas lead in turn, with its value.
 #[doc(hidden)]
@@ -45,7 +51,7 @@ pub struct Cell {
     /// The plan's cell with its varying parameters, such as `reads/raft.reads=lease`. It is equal for all systems that are
     /// compared in it. It never contains a space, a comma or `|`.
     pub cell: String,
-    /// The same as values. Read it with [`place`](Self::place()), which also serves the formats without it.
+    /// The same as values.
     #[serde(default)]
     pub place: Place,
     /// The round of this measurement, from 1. Systems are compared within a round.
@@ -53,9 +59,10 @@ pub struct Cell {
 
     /// Number of replica processes; 0 for a cluster that already runs and does not say how many members it has.
     pub replicas: u32,
-    /// What a write survives once it is acknowledged. If a cluster that already runs does not say so, this is the class that promises
-    /// nothing, the switch `durability` is `unknown`, and tables, `cells.csv` and `--json` show `unknown` here.
-    pub durability: Durability,
+    /// What a write survives once it is acknowledged. `None` if a cluster that already runs does not say so: the switch
+    /// `durability` is then `unknown`, and tables, `cells.csv` and `--json` show `unknown` here.
+    #[serde(with = "durability::or_unknown")]
+    pub durability: Option<Durability>,
     /// Bytes of one value; 0 without a load.
     pub value_bytes: u64,
     /// Share of reads among the operations, 0 to 1.
@@ -141,8 +148,7 @@ pub struct Cell {
     /// What all replicas together did during the window; `None` like the memory.
     #[serde(default)]
     pub activity: Option<Activity>,
-    /// The growth of the counters that the protocol declares, of all replicas together during the window. In Rust, the map also has
-    /// the figures of `read_ns`, `write_ns` and `server`, under keys such as `read_ns.p99`.
+    /// The growth of the counters that the protocol declares, of all replicas together during the window.
     #[serde(default)]
     pub counters: BTreeMap<String, u64>,
 
@@ -210,8 +216,47 @@ pub struct Cell {
     /// Why the row is not valid, or may not be.
     pub reasons: Vec<Reason>,
     /// The effects of the faults, in the order of their times. `cells.csv` has no such column: they are in `faults.csv`.
-    #[serde(default)]
+    #[serde(flatten, with = "fault_effect::json")]
     pub faults: Vec<FaultEffect>,
+    /// The response times of reads.
+    #[serde(default)]
+    pub read_ns: Quantiles,
+    /// The response times of writes and read-modify-writes.
+    #[serde(default)]
+    pub write_ns: Quantiles,
+    /// `None` unless the members of a product have reported these.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server: Option<Server>,
+    /// Empty if the clients have no sites.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub by_site: Vec<AtSite>,
+    /// Empty if its window was continuous. `cells.csv` has no such column: they are in `turns.csv`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub turns: Vec<Turn>,
+    /// [`set_turns`](Self::set_turns) derives it from the turns. A `cells.csv` without its folder has only this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub in_turns: Option<Totals>,
+    /// The outstanding requests that the load `saturate` has found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outstanding: Option<u32>,
+    /// Operations for each UDP datagram that a replica has received; `None` for products and programs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ops_per_datagram: Option<f64>,
+    /// The highest use of a group, a process, a machine, a journal and a link.
+    #[serde(default, skip_serializing_if = "Busiest::is_unknown")]
+    pub busiest: Busiest,
+    /// The replica that leads each group at the end; empty with one group, and where no leader lasts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub group_leaders: Vec<Option<u16>>,
+    /// The highest share of the window in which a process had a full congestion window.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub congested_share: Option<f64>,
+    /// The share that a hypervisor withheld from a fixed probe after a window with much stolen time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub probed_stolen_share: Option<f64>,
+    /// `None` if the row was measured.
+    #[serde(flatten, with = "prediction::json")]
+    pub prediction: Option<Prediction>,
 }
 
 impl Cell {
@@ -234,18 +279,53 @@ impl Cell {
         self.failures().map_or(0.0, |(failed, all)| failed as f64 / all as f64)
     }
 
-    /// Where in its plan this row stands. A row that has not stored this has only its name.
-    pub fn place(&self) -> Cow<'_, Place> {
-        if self.place.name(&self.load) != self.cell {
-            return Cow::Owned(Place::of_earlier_format(&self.cell, self.switches.contains_key(OBJECTIVE)));
-        }
-        Cow::Borrowed(&self.place)
-    }
-
     /// A name that rows share if they differ only in their rates; `None` if the load does not vary.
     pub(crate) fn series(&self) -> Option<String> {
         let spacing = if self.load.ends_with(CONSTANT) { CONSTANT } else { "" };
-        Some(self.place().without_rate()?.name("") + spacing)
+        Some(self.place.without_rate()?.name("") + spacing)
+    }
+
+    /// Gives it these turns, and their totals.
+    pub fn set_turns(&mut self, turns: Vec<Turn>) {
+        self.in_turns = Totals::of(&turns);
+        self.turns = turns;
+    }
+
+    pub(crate) fn is_in_turns(&self) -> bool {
+        self.in_turns.is_some()
+    }
+
+    /// The time in which its operations were counted. Turns may take more or less than was planned.
+    pub(crate) fn window_ms(&self) -> f64 {
+        self.in_turns.map_or(self.measure_ms as f64, |it| it.length_ns as f64 / 1e6)
+    }
+
+    /// Whether its replicas lead in turn.
+    pub(crate) fn rotates_leader(&self) -> bool {
+        self.switches.get(ROTATING_ROLES.0).is_some_and(|roles| roles == ROTATING_ROLES.1)
+    }
+
+    pub(crate) fn groups(&self) -> u32 {
+        self.switches.get(GROUPS).and_then(|it| it.parse().ok()).unwrap_or(1)
+    }
+
+    /// Sets what a write survives, and the switch that says if that is unknown.
+    pub fn set_durability(&mut self, durability: Option<Durability>) {
+        let (name, value) = UNKNOWN_DURABILITY;
+        self.durability = durability;
+        match durability {
+            Some(_) => self.switches.remove(name),
+            None => self.switches.insert(name.to_owned(), value.to_owned()),
+        };
+    }
+
+    pub(crate) fn durability_name(&self) -> &'static str {
+        self.durability.map_or(durability::UNKNOWN, Durability::name)
+    }
+
+    /// The JSON form, in which metrics have their places.
+    pub(crate) fn to_json(&self) -> serde_json::Value {
+        serde_json::to_value(self).expect("a cell can always be written as JSON")
     }
 
     /// Identifies this row within its run.

@@ -10,12 +10,9 @@ use std::io;
 
 use serde_json::{Map, Value};
 
-use crate::format::extras::Extras;
 use crate::format::metrics::{ADDED, FORMAT_1, LATER, Metric, Unit};
+use crate::format::upgrade;
 use crate::{Cell, Manifest};
-
-/// A column of release 1c894132, which is always 1.
-const RETIRED: &str = "repeat";
 
 /// One column of `cells.csv`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +26,7 @@ pub struct Column {
     /// Its meaning, in words.
     pub meaning: &'static str,
     is_whole: bool,
+    is_json: bool,
 }
 
 /// The columns of a map in a cell, whose keys differ among runs.
@@ -55,7 +53,7 @@ impl Family {
     fn column(&self, key: &str) -> Column {
         let path = self.path.iter().copied().chain([key]).map(String::from).collect();
         let Self { prefix, unit, meaning, .. } = *self;
-        Column { name: format!("{prefix}{key}"), path, unit, meaning, is_whole: true }
+        Column { name: format!("{prefix}{key}"), path, unit, meaning, is_whole: true, is_json: false }
     }
 }
 
@@ -66,13 +64,14 @@ pub fn fixed() -> impl Iterator<Item = Column> {
 
 /// The column of a metric, or those of its parts.
 fn columns(metric: &Metric) -> Vec<Column> {
-    let Metric { id, unit, meaning, is_whole, .. } = *metric;
+    let Metric { id, unit, meaning, is_whole, is_json, .. } = *metric;
     let column = |name, part: Option<&'static str>| Column {
         name,
         path: metric.path().chain(part).map(String::from).collect(),
         unit,
         meaning,
         is_whole,
+        is_json,
     };
     let of_part = |part: &&'static str| match (*part, unit) {
         ("count", _) => column(format!("{id}_count"), Some(part)),
@@ -180,7 +179,7 @@ impl<W: io::Write> CellsWriter<W> {
 
     /// Writes one row and flushes it to the kernel.
     pub fn write(&mut self, cell: &Cell) -> Result<(), ColumnsError> {
-        if let Some(name) = cell.plain_switches().keys().find(|name| !self.switch_names.contains(name)) {
+        if let Some(name) = cell.switches.keys().find(|name| !self.switch_names.contains(name)) {
             return Err(ColumnsError::UnknownSwitch { name: name.clone(), known: self.switch_names.clone() });
         }
         let json = cell.to_json();
@@ -203,14 +202,14 @@ fn find(fixed: &[Column], name: &str) -> Result<Option<Column>, ColumnsError> {
     let of_family = |family: &Family| Some(family.column(name.strip_prefix(family.prefix)?));
     let known = fixed.iter().find(|column| column.name == name).cloned();
     match known.or_else(|| [SWITCHES, VARIED, COUNTERS].iter().find_map(of_family)) {
-        None if name != RETIRED => Err(ColumnsError::UnknownColumn(name.to_owned())),
+        None if !upgrade::is_retired(name) => Err(ColumnsError::UnknownColumn(name.to_owned())),
         found => Ok(found),
     }
 }
 
 fn read_row(record: &csv::StringRecord, columns: &[Option<Column>]) -> Result<Cell, ColumnsError> {
     let line = record.position().map_or(0, csv::Position::line);
-    let mut json = Map::new();
+    let (mut json, no_cell) = (Map::new(), |reason| ColumnsError::Row { line, reason });
     for (column, text) in columns.iter().zip(record) {
         let Some(column) = column else { continue };
         let value = column.read(text).ok_or_else(|| ColumnsError::Field {
@@ -219,12 +218,20 @@ fn read_row(record: &csv::StringRecord, columns: &[Option<Column>]) -> Result<Ce
             found: text.to_owned(),
             meaning: column.meaning,
         })?;
-        column.place(&mut json, value);
+        if column.is_json && !value.is_null() {
+            column.place(&mut json, serde_json::from_str(text).map_err(no_cell)?);
+        } else {
+            column.place(&mut json, value);
+        }
     }
-    let no_cell = |reason| ColumnsError::Row { line, reason };
-    let extras = Extras::take(&mut json).map_err(no_cell)?;
+    // A spreadsheet may have respelled `true`, or removed columns. The row is still no measurement.
+    if let Some(predicted) = json.get_mut("predicted") {
+        *predicted = true.into();
+        json.entry("cluster").or_insert("".into());
+        json.entry("use").or_insert(Value::Array(Vec::new()));
+    }
     let mut cell = serde_json::from_value(json.into()).map_err(no_cell)?;
-    extras.store(&mut cell);
+    upgrade::row(&mut cell);
     Ok(cell)
 }
 
@@ -266,11 +273,16 @@ impl Column {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use proptest::prelude::*;
 
     use super::*;
-    use crate::Activity;
     use crate::testing::{any_cell, cell, own_figures, switch_names, tail};
+    use crate::{
+        Activity,
+        format::{by_site::AtSite, cell::Server, place::Step},
+    };
 
     pub(super) fn write(cells: &[Cell], switches: &[String]) -> Result<Vec<u8>, ColumnsError> {
         let mut file = Vec::new();
@@ -294,27 +306,54 @@ mod tests {
         let (gossip, clock) = own_figures();
         let mut cell =
             Cell { gossip, clock, tail: Some(tail()), activity: Some(Activity::default()), ..cell() };
-        let server = Some(crate::format::extras::Server { leader_changes: Some(0), ..Default::default() });
+        let server = Some(Server { leader_changes: Some(0), ..Default::default() });
         let (prediction, by_site) = (Some(Default::default()), vec![Default::default()]);
-        Extras {
-            server,
-            prediction,
-            by_site,
-            turns: vec![Default::default()],
-            outstanding: Some(1),
-            ops_per_datagram: Some(1.5),
-            congested_share: Some(0.5),
-            probed_stolen_share: Some(0.5),
-            busiest: crate::format::groups::Busiest { group: Some(0.5), ..Default::default() },
-            group_leaders: vec![Some(0), None],
-            ..Extras::default()
-        }
-        .store(&mut cell);
+        cell.server = server;
+        cell.prediction = prediction;
+        cell.by_site = by_site;
+        cell.set_turns(vec![Default::default()]);
+        cell.outstanding = Some(1);
+        cell.ops_per_datagram = Some(1.5);
+        cell.congested_share = Some(0.5);
+        cell.probed_stolen_share = Some(0.5);
+        cell.busiest = crate::format::groups::Busiest { group: Some(0.5), ..Default::default() };
+        cell.group_leaders = vec![Some(0), None];
         let mut json = cell.to_json();
         for other in ["switches", "faults", "turns"] {
             json.as_object_mut().unwrap().remove(other);
         }
         assert_eq!(leaves(&json), fixed().count());
+    }
+
+    #[test]
+    fn later_metrics_have_columns_and_keys_of_their_own_and_are_no_counters_or_switches() {
+        let server = Some(Server { leader_changes: Some(0), ..Server::default() });
+        let by_site = vec![AtSite { site: "oslo".into(), mean_ns: Some(2), ..AtSite::default() }];
+        let row = Cell { read_ns: cell().response_ns, by_site, server, ..cell() };
+        let csv = write(std::slice::from_ref(&row), &[]).unwrap();
+        assert!(str::from_utf8(&csv).unwrap().contains(",read_p99_ns,"));
+        assert_eq!(read_cells(&csv[..]).unwrap()[0], row);
+
+        let json = row.to_json();
+        assert!(json["read_ns"] == json["response_ns"] && json["write_ns"]["count"] == 0);
+        assert!(json["server"]["leader_changes"] == 0 && json["by_site"][0]["site"] == "oslo");
+        assert_eq!([&json["counters"], &json["switches"]], [&serde_json::json!({}); 2]);
+        assert_eq!(serde_json::from_value::<Cell>(json).unwrap(), row);
+    }
+
+    #[test]
+    fn a_confirmation_is_stored_as_a_varied_parameter() {
+        let mut row = cell().offered(9.0);
+        row.place.steps = vec![Step::Repeat, Step::Confirm(Duration::from_secs(30)), Step::Rate];
+        row.cell = row.place.name(&row.load);
+        assert_eq!(row.cell, "saturated/confirm=30s/repeat/load=open:9");
+        let place = serde_json::json!({ "cell": "saturated", "varied": { "confirm": "30s" }, "steps": ["repeat", "rate"] });
+        assert_eq!(row.to_json()["place"], place);
+        let manifest = Manifest { varied: vec!["confirm".into()], ..crate::testing::manifest("a") };
+        let mut file = Vec::new();
+        CellsWriter::of_run(&mut file, &[], &[], &manifest).unwrap().write(&row).unwrap();
+        assert!(String::from_utf8_lossy(&file).contains(",varied.confirm,"));
+        assert_eq!(read_cells(&file[..]).unwrap(), [row]);
     }
 
     #[test]
@@ -340,6 +379,7 @@ mod tests {
     fn varied_parameters_and_counters_keep_their_places_before_the_added_columns() {
         let mut cell = Cell { counters: [("passed".to_owned(), 7)].into(), ..cell() };
         cell.place.varied.insert("faults".into(), "loss@1s/1s,loss@3s/1s".into());
+        cell.cell = cell.place.name("");
         let counters = [("mine".into(), [("passed".into(), "entries passed on".into())].into())].into();
         let manifest = Manifest { varied: vec!["faults".into()], counters, ..crate::testing::manifest("a") };
         let mut file = Vec::new();

@@ -1,6 +1,5 @@
 //! What a row says about QUIC's congestion control.
 
-use super::extras::Extras;
 use super::prediction::Resource;
 use crate::Cell;
 
@@ -13,8 +12,7 @@ const LIMITING_SHARE: f64 = 0.25;
 /// The share of the time in which a congestion window was full, if that limits the row. A link that is known
 /// to be full is the limit itself: the window only follows it.
 pub fn limiting_share(cell: &Cell) -> Option<f64> {
-    let extras = Extras::without_turns(cell);
-    let bottleneck = extras.prediction.and_then(|it| it.bottleneck);
+    let bottleneck = cell.prediction.as_ref().and_then(|it| it.bottleneck.as_ref());
     let is_link_full = bottleneck.is_some_and(|it| it.resource == Resource::Link && it.is_saturated);
-    extras.congested_share.filter(|share| *share >= LIMITING_SHARE && !is_link_full)
+    cell.congested_share.filter(|share| *share >= LIMITING_SHARE && !is_link_full)
 }

@@ -54,9 +54,28 @@ pub struct FaultEffect {
     /// send. Those that were never sent count for the last fault. `faults.csv` does not have it: see [`count_failures`](crate::faults::count_failures).
     #[serde(default)]
     pub failed: u64,
+    /// The part of `unavailable_ns` until a request reached a replica that could serve it; `None` unless such a request was traced.
+    #[serde(skip)]
+    pub client_ns: Option<u64>,
+    /// Whether `unavailable_ns` is a lower bound: the system had not recovered, and was still silent at the
+    /// next fault or at the end of the window.
+    #[serde(skip)]
+    pub is_cut_off: bool,
+    /// A lower bound of `recovered_ns` if the system had not recovered by then; `None` otherwise.
+    #[serde(skip)]
+    pub recovered_min_ns: Option<u64>,
+    /// Commands that clients sent again, from the slice in which the fault struck to the last whole one
+    /// before the next fault or the end of the window.
+    #[serde(skip)]
+    pub retries: Option<u64>,
 }
 
 impl FaultEffect {
+    /// The part of `unavailable_ns` in which replicas elected a leader, restarted, or worked on a request.
+    pub fn protocol_ns(&self) -> Option<u64> {
+        Some(self.unavailable_ns?.saturating_sub(self.client_ns?))
+    }
+
     /// Whether it changed the voters.
     pub(crate) fn is_change(&self) -> bool {
         ["replace-follower", "replace-leader", "grow", "shrink"].contains(&&self.kind[..])
@@ -72,5 +91,63 @@ impl FaultEffect {
         let until_ns = self.until_ns?.min(measure_ms.saturating_mul(1_000_000));
         let duration_ns = until_ns.checked_sub(self.at_ns?).filter(|ns| *ns > 0)?;
         Some(self.answered? as f64 * 1e9 / duration_ns as f64)
+    }
+}
+
+/// How files store the last four fields of an effect: as the last columns of `faults.csv`, and as an entry of `outages` in `--json`.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Outage {
+    /// The part of `unavailable_ns` in which replicas elected a leader, restarted, or worked on a request.
+    protocol_ns: Option<u64>,
+    /// The rest: until a request reached a replica that could serve it. Both are `None` unless such a request was traced.
+    client_ns: Option<u64>,
+    /// [`FaultEffect::is_cut_off`].
+    is_cut_off: bool,
+    /// [`FaultEffect::recovered_min_ns`].
+    recovered_min_ns: Option<u64>,
+    /// [`FaultEffect::retries`].
+    retries: Option<u64>,
+}
+
+impl Outage {
+    pub(super) fn of(effect: &FaultEffect) -> Self {
+        let FaultEffect { client_ns, is_cut_off, recovered_min_ns, retries, .. } = *effect;
+        Self { protocol_ns: effect.protocol_ns(), client_ns, is_cut_off, recovered_min_ns, retries }
+    }
+
+    pub(super) fn add_to(self, effect: FaultEffect) -> FaultEffect {
+        let Self { client_ns, is_cut_off, recovered_min_ns, retries, .. } = self;
+        FaultEffect { client_ns, is_cut_off, recovered_min_ns, retries, ..effect }
+    }
+}
+
+/// The keys `faults` and `outages` of a row, which have an entry for each effect.
+pub(super) mod json {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::{FaultEffect, Outage};
+
+    #[derive(Default, Serialize, Deserialize)]
+    #[serde(default)]
+    struct Keys {
+        faults: Vec<FaultEffect>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        outages: Vec<Outage>,
+    }
+
+    pub(in crate::format) fn serialize<S: Serializer>(
+        effects: &[FaultEffect],
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        Keys { faults: effects.to_vec(), outages: effects.iter().map(Outage::of).collect() }.serialize(to)
+    }
+
+    pub(in crate::format) fn deserialize<'de, D: Deserializer<'de>>(
+        from: D,
+    ) -> Result<Vec<FaultEffect>, D::Error> {
+        let Keys { faults, outages } = Keys::deserialize(from)?;
+        let mut outages = outages.into_iter();
+        Ok(faults.into_iter().map(|effect| outages.next().unwrap_or_default().add_to(effect)).collect())
     }
 }

@@ -4,8 +4,8 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
+use super::fault_effect::Outage;
 pub use super::fault_effect::{FaultEffect, OUTAGE, OVERLOAD_KIND, TRANSFER_LEADER};
-use super::{extras::Extras, outage::Outage};
 use crate::{Cell, CellKey, Slice};
 
 /// One line of `faults.csv`.
@@ -98,7 +98,7 @@ impl FaultRow {
             caught_up_ns: self.caught_up_ns,
             p99_before_ns: self.p99_before_ns,
             p99_meanwhile_ns: self.p99_meanwhile_ns,
-            failed: 0,
+            ..FaultEffect::default()
         }
     }
 }
@@ -114,10 +114,7 @@ pub(crate) fn attach(cells: &mut [Cell], contents: &[u8]) -> Result<(), csv::Err
     for (row, outage) in read_faults(contents)?.into_iter().zip(outages) {
         let key = row.key();
         if let Some(cell) = cells.iter_mut().find(|cell| cell.key() == key) {
-            let mut extras = Extras::of(cell);
-            extras.outages.push(outage?);
-            extras.store(cell);
-            cell.faults.push(row.into_effect());
+            cell.faults.push(outage?.add_to(row.into_effect()));
         }
     }
     Ok(())
@@ -145,30 +142,12 @@ pub fn count_failures(cell: &mut Cell, slices: &[Slice]) {
     }
 }
 
-/// Corrects the overloads of a cell of format 1, whose backlog kept the failed operations for ever. The files lack the backlog, but at
-/// one rate it is proportional to the response time (Little's law). So it ends with the first slice after the overload whose median
-/// is at most twice the largest one before.
-pub(crate) fn correct_backlogs(cell: &mut Cell, slices: &[Slice]) {
-    let is_affected = |fault: &&mut FaultEffect| fault.kind == OVERLOAD_KIND && fault.failed > 0;
-    for fault in cell.faults.iter_mut().filter(is_affected) {
-        let (Some(at_ns), Some(until_ns), None) = (fault.at_ns, fault.until_ns, fault.recovered_ns) else {
-            continue;
-        };
-        let before = slices.iter().filter(|it| it.at_ms + it.length_ms.cast_signed() <= milliseconds(at_ns));
-        let Some(usual_ns) = before.filter_map(|slice| slice.response_p50_ns).max() else { continue };
-        let mut after = slices.iter().filter(|slice| slice.at_ms >= milliseconds(until_ns));
-        let drained = after.find(|slice| slice.response_p50_ns.is_some_and(|ns| ns <= 2 * usual_ns));
-        fault.recovered_ns =
-            drained.map(|slice| (slice.at_ms.unsigned_abs() * 1_000_000).saturating_sub(at_ns));
-    }
-}
-
-const fn milliseconds(ns: u64) -> i64 {
+pub(super) const fn milliseconds(ns: u64) -> i64 {
     (ns / 1_000_000).cast_signed()
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use crate::testing::{cell, fault};
 
@@ -178,12 +157,17 @@ mod tests {
         let mut first = cell();
         first.faults = vec![FaultEffect { answered: Some(7), successor: Some(2), ..fault() }, missed];
         let (recovered_min_ns, retries) = (Some(6), Some(0));
-        let outage = Outage { is_cut_off: true, recovered_min_ns, retries, ..Outage::new(None, Some(5)) };
-        Extras { outages: vec![outage], ..Extras::default() }.store(&mut first);
+        first.faults[0] = FaultEffect {
+            client_ns: Some(5),
+            is_cut_off: true,
+            recovered_min_ns,
+            retries,
+            ..first.faults[0].clone()
+        };
         let mut csv = csv::Writer::from_writer(Vec::new());
         FaultRow::of(&first)
             .iter()
-            .zip(Extras::of(&first).outages)
+            .zip(first.faults.iter().map(Outage::of))
             .for_each(|row| csv.serialize(row).unwrap());
         let mut cells = [crate::testing::cell_of("paxos", 1, 1.0), cell()];
         attach(&mut cells, &csv.into_inner().unwrap()).unwrap();
@@ -192,7 +176,7 @@ mod tests {
     }
 
     /// Slices of 100 ms with these medians in milliseconds, and numbers of operations that were given up.
-    fn slices(figures: &[(u64, u64)]) -> Vec<Slice> {
+    pub(in crate::format) fn slices(figures: &[(u64, u64)]) -> Vec<Slice> {
         let slice = |(number, (p50_ms, unknown)): (i64, &(u64, u64))| Slice {
             at_ms: 100 * number,
             length_ms: 100,
@@ -210,18 +194,6 @@ mod tests {
         let mut cell = Cell { errors: 5_000, unknown: 321, faults: vec![at(202), at(502)], ..cell() };
         count_failures(&mut cell, &slices(&[(1, 1), (1, 10), (1, 10), (1, 0), (1, 100), (1, 200)]));
         assert_eq!([cell.faults[0].failed, cell.faults[1].failed], [20, 5_300]);
-    }
-
-    #[test]
-    fn an_overload_of_format_1_with_failed_operations_ends_when_the_latency_is_usual() {
-        let drained = |last_ms| {
-            let (kind, at_ns, until_ns) = (OVERLOAD_KIND.into(), Some(100_000_000), Some(200_000_000));
-            let overload = FaultEffect { kind, at_ns, until_ns, recovered_ns: None, failed: 9, ..fault() };
-            let mut cell = Cell { faults: vec![overload], ..cell() };
-            correct_backlogs(&mut cell, &slices(&[(5, 0), (900, 9), (300, 0), (last_ms, 0)]));
-            cell.faults[0].recovered_ns
-        };
-        assert_eq!([drained(10), drained(11)], [Some(200_000_000), None]);
     }
 
     #[test]

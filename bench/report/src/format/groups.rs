@@ -4,8 +4,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::Cell;
-
 /// The switch with the number of groups.
 pub const GROUPS: &str = "groups";
 /// The switch that says that each group orders only its own operations.
@@ -30,16 +28,11 @@ impl Busiest {
     }
 
     /// With four decimals, which survive every text format. What is not finite becomes unknown.
-    pub(super) fn rounded(mut self) -> Self {
+    #[must_use]
+    pub fn rounded(mut self) -> Self {
         for it in [&mut self.group, &mut self.process, &mut self.machine, &mut self.journal, &mut self.link] {
             *it = it.map(|value| (value * 1e4).round() / 1e4).filter(|value| value.is_finite());
         }
         Self { sent_bytes_per_s: self.sent_bytes_per_s.map(f64::round).filter(|it| it.is_finite()), ..self }
-    }
-}
-
-impl Cell {
-    pub(crate) fn groups(&self) -> u32 {
-        self.switches.get(GROUPS).and_then(|it| it.parse().ok()).unwrap_or(1)
     }
 }

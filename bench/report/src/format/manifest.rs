@@ -1,7 +1,5 @@
 //! `run.json`: the code, the host machine, the design and the outcome of a run.
 
-mod versions;
-
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
@@ -15,6 +13,9 @@ use crate::{Cell, Limits, Validity};
 pub const FORMAT: u32 = 12;
 /// The plan's name if flags describe the cells.
 pub const FLAGS: &str = "command-line";
+
+/// The only product of formats 1 to 3. Its version also has a field of its own.
+pub(super) const ETCD: &str = "etcd";
 
 /// All data of a run except its rows.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -81,6 +82,16 @@ pub struct Manifest {
 }
 
 impl Manifest {
+    pub(crate) fn set_version(&mut self, product: &str, version: &str) {
+        self.versions.insert(product.to_owned(), version.to_owned());
+        self.etcd_version = self.versions.get(ETCD).cloned();
+    }
+
+    /// Whether a system is a product, even if its version is unknown.
+    pub(crate) fn is_product(&self, system: &str) -> bool {
+        system == ETCD || self.versions.contains_key(system)
+    }
+
     /// Whether tables may include this run: it is complete and was not withdrawn.
     pub fn is_usable(&self) -> bool {
         self.status == Status::Complete && self.withdrawn.is_none()
@@ -92,7 +103,7 @@ impl Manifest {
         let commit = self.code.commit();
         let changes = if self.code.git_dirty { " with changes" } else { "" };
         let versions: String =
-            self.all_versions().iter().map(|(product, version)| format!(", {product} {version}")).collect();
+            self.versions.iter().map(|(product, version)| format!(", {product} {version}")).collect();
         format!("{}, commit {commit}{changes}{versions}", self.machines(describe))
     }
 

@@ -14,7 +14,10 @@ pub enum Origin {
 
 impl Origin {
     pub(crate) fn of(cells: &[Cell]) -> Self {
-        cells.iter().find_map(Cell::prediction).map_or(Self::Measured, |it| Self::Predicted(it.cluster))
+        cells
+            .iter()
+            .find_map(|cell| cell.prediction.as_ref())
+            .map_or(Self::Measured, |it| Self::Predicted(it.cluster.clone()))
     }
 
     pub(crate) fn cluster(&self) -> Option<&str> {

@@ -4,11 +4,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::format::{
-    cell::{Cell, UNKNOWN_DURABILITY},
-    extras::Extras,
-    prediction::Prediction,
-};
+use crate::format::{cell::Cell, upgrade};
 
 /// The output of `--json` for a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -16,75 +12,17 @@ pub struct Output {
     /// The folder written; `None` if no results were kept.
     pub run_dir: Option<PathBuf>,
     /// All rows.
-    #[serde(serialize_with = "printed", deserialize_with = "parsed")]
+    #[serde(deserialize_with = "upgraded")]
     pub cells: Vec<Cell>,
 }
 
-impl Cell {
-    /// The JSON form, in which metrics have their places.
-    pub(crate) fn to_json(&self) -> serde_json::Value {
-        let mut json = serde_json::to_value(Printed::of(self)).expect("a cell can always be written as JSON");
-        if !self.knows_durability() {
-            json[UNKNOWN_DURABILITY.0] = UNKNOWN_DURABILITY.1.into();
-        }
-        json
+/// `qlab ab` also reads the rows of earlier releases.
+fn upgraded<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<Cell>, D::Error> {
+    let mut cells = Vec::deserialize(deserializer)?;
+    for cell in &mut cells {
+        upgrade::row(cell);
     }
-}
-
-/// A cell with its extras beside its fields.
-#[derive(Serialize, Deserialize)]
-struct Printed {
-    #[serde(flatten)]
-    cell: Cell,
-    #[serde(flatten)]
-    extras: Extras,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    predicted: bool,
-    #[serde(flatten)]
-    prediction: Option<Prediction>,
-}
-
-impl Printed {
-    fn of(cell: &Cell) -> Self {
-        let (mut extras, mut cell) = (Extras::of(cell), cell.clone());
-        Extras::default().store(&mut cell);
-        Self { cell, predicted: extras.prediction.is_some(), prediction: extras.prediction.take(), extras }
-    }
-}
-
-fn parsed<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<Cell>, D::Error> {
-    let whole = |Printed { mut cell, extras, predicted, prediction }| {
-        if predicted && prediction.is_none() {
-            return Err(serde::de::Error::custom(
-                "a predicted row needs a valid cluster, use and bottleneck",
-            ));
-        }
-        // The JSON of a bare `Cell` has its extras within.
-        if predicted || extras != Extras::default() {
-            Extras { prediction: prediction.filter(|_| predicted), ..extras }.store(&mut cell);
-        }
-        Ok(cell)
-    };
-    Vec::deserialize(deserializer)?.into_iter().map(whole).collect()
-}
-
-/// Writes rows with the values that `cells.csv` has.
-fn printed<S: serde::Serializer>(cells: &[Cell], serializer: S) -> Result<S::Ok, S::Error> {
-    /// The fields of a cell keep their order, which those of a JSON value do not.
-    #[derive(Serialize)]
-    #[serde(untagged)]
-    enum Row {
-        Whole(Box<Printed>),
-        Changed(serde_json::Value),
-    }
-    let row = |cell| {
-        if Cell::knows_durability(cell) {
-            Row::Whole(Box::new(Printed::of(cell)))
-        } else {
-            Row::Changed(cell.to_json())
-        }
-    };
-    serializer.collect_seq(cells.iter().map(row))
+    Ok(cells)
 }
 
 #[cfg(test)]

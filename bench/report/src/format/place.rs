@@ -1,22 +1,22 @@
 //! Where in its plan a row stands. Its name says the same for people, and no code reads values from that name.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 /// The parameter that holds the load.
 pub(crate) const LOAD: &str = "load";
-/// The parameter of the rows that confirm a capacity, with the length of their window. [`Step`] cannot grow.
-#[doc(hidden)]
+/// The parameter as which names and files have [`Step::Confirm`].
 pub const CONFIRM: &str = "confirm";
 /// Begins the load of a search for a capacity, before its objective.
 pub const SEARCH_PREFIX: &str = "capacity:";
 
 /// The cell of a plan, the values of its lists, and the steps of a search that lead to a row.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(from = "Stored", into = "Stored")]
 pub struct Place {
-    /// The cell's name in the plan; empty in formats before 4.
+    /// The cell's name in the plan.
     pub cell: String,
     /// The value of each parameter that has several in the cell, except for the system.
     pub varied: BTreeMap<String, String>,
@@ -30,6 +30,9 @@ pub struct Place {
 pub enum Step {
     /// The search is repeated, because it ended far below those of other rounds.
     Repeat,
+    /// The capacity is confirmed in windows of this length.
+    #[serde(skip)]
+    Confirm(Duration),
     /// It measures a rate.
     Rate,
     /// It measures that rate a second time.
@@ -38,22 +41,66 @@ pub enum Step {
     Overload,
 }
 
+/// A place in files and names, where a confirmation is a parameter.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Stored {
+    pub(super) cell: String,
+    pub(super) varied: BTreeMap<String, String>,
+    pub(super) steps: Vec<Step>,
+}
+
+impl From<Place> for Stored {
+    fn from(place: Place) -> Self {
+        let (varied, Place { cell, mut steps, .. }) = (place.parameters(), place);
+        steps.retain(|step| !matches!(step, Step::Confirm(_)));
+        Self { cell, varied, steps }
+    }
+}
+
+impl From<Stored> for Place {
+    fn from(Stored { cell, mut varied, mut steps }: Stored) -> Self {
+        if let Some(Ok(window)) = varied.get(CONFIRM).map(|text| qlab_input::duration(text)) {
+            varied.remove(CONFIRM);
+            let rate = steps.iter().position(|step| *step == Step::Rate).unwrap_or(steps.len());
+            steps.insert(rate, Step::Confirm(window));
+        }
+        Self { cell, varied, steps }
+    }
+}
+
 impl Step {
     /// The steps whose part of a name is one word.
-    const WORDS: [(Self, &str); 3] =
+    pub(super) const WORDS: [(Self, &str); 3] =
         [(Self::Repeat, "repeat"), (Self::Again, "again"), (Self::Overload, "overload")];
 }
 
 impl Place {
     /// The name of a row here that has this load, such as `reads/raft.reads=lease`. It has no comma.
     pub fn name(&self, load: &str) -> String {
-        let mut name = self.cell.clone();
-        self.varied.iter().for_each(|(key, value)| name += &format!("/{key}={}", value.replace(',', "+")));
-        for step in &self.steps {
+        let Stored { cell: mut name, varied, steps } = self.clone().into();
+        for (key, value) in &varied {
+            name += &format!("/{key}={}", value.replace(',', "+"));
+        }
+        for step in &steps {
             let word = Step::WORDS.iter().find(|(own, _)| own == step);
             name += &word.map_or_else(|| format!("/{LOAD}={load}"), |(_, word)| format!("/{word}"));
         }
         name
+    }
+
+    /// The length of the windows in which a capacity is confirmed; `None` for all other rows.
+    pub(crate) fn confirmation(&self) -> Option<Duration> {
+        self.steps.iter().find_map(|step| if let Step::Confirm(window) = step { Some(*window) } else { None })
+    }
+
+    /// The values of the columns `varied.NAME`.
+    pub(crate) fn parameters(&self) -> BTreeMap<String, String> {
+        let mut parameters = self.varied.clone();
+        if let Some(window) = self.confirmation() {
+            parameters.insert(CONFIRM.to_owned(), qlab_input::written_duration(window));
+        }
+        parameters
     }
 
     /// The same place without a parameter.
@@ -67,7 +114,7 @@ impl Place {
     pub(crate) fn without_rate(&self) -> Option<Self> {
         if self.steps.contains(&Step::Rate) {
             // A search is a load, too, but its rates differ from those of a search for another objective.
-            return Some(Self { steps: Vec::new(), ..self.without(CONFIRM) });
+            return Some(Self { steps: Vec::new(), ..self.clone() });
         }
         self.varied.get(LOAD).filter(|load| !load.starts_with(SEARCH_PREFIX)).map(|_| self.without(LOAD))
     }
@@ -76,64 +123,9 @@ impl Place {
     pub(crate) fn systems_with_options(&self) -> impl Iterator<Item = &str> {
         self.varied.keys().filter_map(|key| Some(key.split_once('.')?.0))
     }
-
-    /// The place of a row of a format before 4, which has only its name.
-    pub(crate) fn of_earlier_format(name: &str, is_of_search: bool) -> Self {
-        let mut parts = name.split('/');
-        let mut place = Self { cell: parts.next().unwrap_or_default().to_owned(), ..Self::default() };
-        let mut last = None;
-        for part in parts {
-            match (Step::WORDS.iter().find(|(_, word)| *word == part), part.split_once('=')) {
-                (Some((step, _)), _) => place.steps.push(*step),
-                (_, Some((LOAD, load))) if is_of_search && !load.starts_with(SEARCH_PREFIX) => {
-                    place.steps.push(Step::Rate)
-                }
-                (_, Some((key, value))) => {
-                    place.varied.insert(key.to_owned(), value.to_owned());
-                    last = Some(key);
-                }
-                // The value before has a slash.
-                _ => {
-                    *last.and_then(|key| place.varied.get_mut(key)).unwrap_or(&mut place.cell) +=
-                        &format!("/{part}")
-                }
-            }
-        }
-        place
-    }
 }
 
 /// The name of a parameter. That of an option lacks its system.
 pub(crate) fn short_name(key: &str) -> &str {
     key.split_once('.').map_or(key, |(_, option)| option)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_names_of_earlier_formats_give_the_places_that_have_these_names() {
-        let place = |varied: &[(&str, &str)], steps: &[Step]| Place {
-            cell: "a".into(),
-            varied: varied.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
-            steps: steps.to_vec(),
-        };
-        for (name, place) in [
-            ("a", place(&[], &[])),
-            (
-                "a/load=open:9/constant/replicas=5",
-                place(&[("load", "open:9/constant"), ("replicas", "5")], &[]),
-            ),
-            ("a/faults=loss@1s/2s", place(&[("faults", "loss@1s/2s")], &[])),
-            ("a/repeat/load=open:9/again", place(&[], &[Step::Repeat, Step::Rate, Step::Again])),
-            (
-                "a/load=capacity:p99=5ms/load=open:9/overload",
-                place(&[("load", "capacity:p99=5ms")], &[Step::Rate, Step::Overload]),
-            ),
-        ] {
-            assert_eq!(place.name("open:9"), name);
-            assert_eq!(Place::of_earlier_format(name, !place.steps.is_empty()), place);
-        }
-    }
 }

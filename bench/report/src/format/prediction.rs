@@ -101,7 +101,8 @@ pub struct Bottleneck {
 
 impl Prediction {
     /// With shares of four decimals. One that is not finite becomes 0.
-    pub(super) fn rounded(mut self) -> Self {
+    #[must_use]
+    pub fn rounded(mut self) -> Self {
         let shares = self.replicas.iter_mut().flat_map(|it| {
             [&mut it.main_loop, &mut it.journal, &mut it.cores, &mut it.disk, &mut it.syncing, &mut it.link]
         });
@@ -110,5 +111,39 @@ impl Prediction {
             *share = if rounded.is_finite() { rounded } else { 0.0 };
         }
         self
+    }
+}
+
+/// The keys of a prediction among those of its row. A measured row has none.
+pub(super) mod json {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
+
+    use super::Prediction;
+
+    #[derive(Serialize, Deserialize)]
+    struct Keys<P> {
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        predicted: bool,
+        #[serde(flatten)]
+        prediction: Option<P>,
+    }
+
+    pub(in crate::format) fn serialize<S: Serializer>(
+        prediction: &Option<Prediction>,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        Keys { predicted: prediction.is_some(), prediction: prediction.as_ref() }.serialize(to)
+    }
+
+    pub(in crate::format) fn deserialize<'de, D: Deserializer<'de>>(
+        from: D,
+    ) -> Result<Option<Prediction>, D::Error> {
+        match Keys::deserialize(from)? {
+            Keys { predicted: false, .. } => Ok(None),
+            Keys { prediction: None, .. } => {
+                Err(Error::custom("a predicted row needs a valid cluster, use and bottleneck"))
+            }
+            Keys { prediction, .. } => Ok(prediction),
+        }
     }
 }

@@ -19,18 +19,18 @@ use std::{
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::CellKey;
-use crate::format::turn::{self, Turn};
 use crate::format::{
     columns::{ColumnsError, read_cells},
     course::Course,
-    earlier_faults::{self, COMPLETE_FORMAT},
-    faults::{FaultRow, attach, correct_backlogs, count_failures, read_faults},
+    faults::{FaultRow, attach, count_failures, read_faults},
     hlog::{HlogError, read_hlog},
     manifest::FORMAT,
     memory::MemoryReading,
     operations::Sample,
     slices::read_slices,
+    upgrade,
 };
+use crate::format::{turn::Turn, turns};
 use crate::{Cell, LatencyRecord, Manifest, Slice};
 
 pub use writer::RunWriter;
@@ -131,7 +131,9 @@ fn manifest_of(path: &Path, bytes: &[u8]) -> Result<Manifest, RunError> {
     if format > FORMAT {
         return Err(RunError::Format { dir: path.parent().unwrap_or(path).to_owned(), found: format });
     }
-    serde_json::from_slice(bytes).map_err(json_error(path))
+    let mut manifest = serde_json::from_slice(bytes).map_err(json_error(path))?;
+    upgrade::manifest(&mut manifest);
+    Ok(manifest)
 }
 
 /// Reads the rows of a run. If their file cannot be read and was changed, the error names that as the cause.
@@ -173,22 +175,17 @@ impl Run {
         let path = dir.join(FAULTS_FILE);
         attach(&mut run.cells, &read_if_exists(&path)?.unwrap_or_default()).map_err(csv_error(&path))?;
         let turns = run.turns()?;
-        turn::attach(&mut run.cells, &turns);
+        turns::attach(&mut run.cells, &turns);
         let has_failures = |cell: &Cell| cell.failed() > 0 && !cell.faults.is_empty();
         let format = run.manifest.format;
-        let is_incomplete = |cell: &Cell| format < COMPLETE_FORMAT && earlier_faults::is_incomplete(cell);
-        let needs_slices = |cell: &Cell| has_failures(cell) || is_incomplete(cell);
+
+        let needs_slices = |cell: &Cell| has_failures(cell) || upgrade::lacks_effects(format, cell);
         let slices = if run.cells.iter().any(needs_slices) { run.slices()? } else { Vec::new() };
         for cell in run.cells.iter_mut().filter(|cell| needs_slices(cell)) {
             let key = cell.key();
             let slices: Vec<Slice> = slices.iter().filter(|slice| slice.key() == key).cloned().collect();
             count_failures(cell, &slices);
-            if format == 1 {
-                correct_backlogs(cell, &slices);
-            }
-            if is_incomplete(cell) {
-                earlier_faults::complete(cell, &slices);
-            }
+            upgrade::effects(format, cell, &slices);
         }
         Ok(run)
     }
@@ -220,7 +217,7 @@ impl Run {
 
     pub(crate) fn turns(&self) -> Result<BTreeMap<CellKey, Vec<Turn>>, RunError> {
         let path = self.dir.join(TURNS_FILE);
-        turn::read(&read_if_exists(&path)?.unwrap_or_default()).map_err(csv_error(&path))
+        turns::read(&read_if_exists(&path)?.unwrap_or_default()).map_err(csv_error(&path))
     }
 
     pub(crate) fn memory(&self) -> Result<Vec<MemoryReading>, RunError> {

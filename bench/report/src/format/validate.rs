@@ -14,7 +14,6 @@ use qlab_statistics::histograms;
 
 use crate::format::{
     campaign::CAMPAIGNS,
-    extras::Extras,
     manifest::{FORMAT, Summary},
     network::{Hardware, Network},
     quantiles::samples,
@@ -248,8 +247,8 @@ fn cell_problems(cell: &Cell) -> Vec<String> {
     let broken = broken.map(str::to_owned);
     let latencies = [
         ("response_ns", cell.response_ns),
-        ("read_ns", Extras::without_turns(cell).read_ns),
-        ("write_ns", Extras::without_turns(cell).write_ns),
+        ("read_ns", cell.read_ns),
+        ("write_ns", cell.write_ns),
         ("service_ns", cell.service_ns),
         ("lag_ns", cell.lag_ns),
         ("hand_off_ns", cell.hand_off_ns),

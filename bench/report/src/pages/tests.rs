@@ -27,7 +27,7 @@ fn predicted(mut cell: Cell, cluster: &str, share: f64) -> Cell {
     });
     let prediction =
         Some(Prediction { cluster: cluster.into(), replicas: (1..=7).map(replica).collect(), bottleneck });
-    Extras { prediction, ..Extras::of(&cell) }.store(&mut cell);
+    cell.prediction = prediction;
     cell
 }
 
@@ -57,7 +57,7 @@ fn write(results: &Path) -> Run {
 #[test]
 fn only_predicted_rows_have_four_more_keys_in_json() {
     let mut output = Output { run_dir: None, cells: vec![cell(), predicted(cell(), "lan", 0.5), cell()] };
-    Extras { prediction: Some(Prediction::default()), ..Extras::default() }.store(&mut output.cells[2]);
+    output.cells[2].prediction = Some(Prediction::default());
     let mut json = serde_json::to_value(&output).unwrap();
     assert_eq!(serde_json::from_value::<Output>(json.clone()).unwrap(), output);
     let row = json["cells"][1].as_object_mut().unwrap();
@@ -133,7 +133,10 @@ fn a_predicted_cell_keeps_its_name_in_every_output() {
     // The names are equally long, so that texts are broken at the same places.
     let [named, neutral] = ["measurement-a", "mxxxxxxxxxx-a"].map(|name| {
         let (mut cells, mut slices) = fault_run();
-        cells.iter_mut().for_each(|it| (it.cell, it.tail) = (name.into(), Some(tail())));
+        for cell in &mut cells {
+            cell.rename(name);
+            cell.tail = Some(tail());
+        }
         slices.iter_mut().for_each(|it| it.cell = name.into());
         // The answers name a cell only for a reason.
         cells[0].faults[0].at_ns = None;

@@ -11,7 +11,6 @@ use crate::analysis::{
     sites::Sited,
 };
 use crate::format::{
-    extras::Extras,
     faults::has_struck,
     numbers::{as_typed, count, nanoseconds, or_absent},
     origin::Origin,
@@ -100,13 +99,12 @@ fn of_faults(cells: &[Cell]) -> Option<String> {
     }
     let (mut outages, mut is_any_cut_off) = (Vec::new(), false);
     for cell in struck {
-        let extras = Extras::of(cell);
-        is_any_cut_off |= extras.outages.iter().any(|it| it.is_cut_off);
+        is_any_cut_off |= cell.faults.iter().any(|it| it.is_cut_off);
         for fault in &cell.faults {
             outages.extend(fault.unavailable_ns.map(|ns| (ns, cell, fault.kind.clone())));
         }
         // One site may wait while the others are answered.
-        for loss in extras.by_site.iter().flat_map(|site| &site.losses) {
+        for loss in cell.by_site.iter().flat_map(|site| &site.losses) {
             outages.extend(loss.unavailable_ns.map(|ns| (ns, cell, format!("lose-site:{}", loss.lost_site))));
         }
     }
@@ -140,7 +138,7 @@ fn of_loads(cells: &[Cell]) -> Option<String> {
     let figure = |row: &Row<'_>| if is_closed { row.throughput_per_s } else { row.p50_ns };
     rows.retain(|row| figure(row).is_some_and(|spread| spread.median > 0.0));
     keep_comparable(&mut rows, |row| Some(row.first));
-    keep_one_setting(&mut rows, |row| (&row.first.system, row.first.place().into_owned()));
+    keep_one_setting(&mut rows, |row| (&row.first.system, row.first.place.clone()));
     let sign = if is_closed { -1.0 } else { 1.0 };
     rows.sort_by_key(|row| (sign * 1e3 * median(figure(row)).unwrap_or(0.0)) as i64);
     let (best, worst) = (rows.first()?, rows.last()?);
@@ -178,8 +176,7 @@ fn of_loads(cells: &[Cell]) -> Option<String> {
         ),
     };
     let doubt = if rows.len() == 1 { String::new() } else { certainty(&compared) };
-    let is_one_of_many =
-        settings[0] == settings[1] && best.first.place().varied.keys().any(|key| key != LOAD);
+    let is_one_of_many = settings[0] == settings[1] && best.first.place.varied.keys().any(|key| key != LOAD);
     let place = if is_one_of_many { format!(" in {}", settings[0]) } else { String::new() };
     Some(format!("With {load}{place}, {text}{doubt}"))
 }
@@ -209,7 +206,7 @@ fn setting((system, mut place): (&str, Place), has_options: bool) -> Place {
 
 /// A cell's name, with its values as people type them: `cell/entry_bytes=32 KiB`.
 fn in_words(cell: &Cell) -> String {
-    let place = cell.place();
+    let place = &cell.place;
     let value = |(key, value): (&String, &String)| format!("/{}={}", short_name(key), as_typed(key, value));
     place.cell.clone() + &place.varied.iter().map(value).collect::<String>()
 }
@@ -289,8 +286,7 @@ mod tests {
     #[test]
     fn an_outage_that_was_cut_off_is_a_lower_bound_and_its_system_is_named() {
         let (mut cells, _) = fault_run();
-        let outages = vec![crate::internal::Outage { is_cut_off: true, ..Default::default() }];
-        Extras { outages, ..Extras::default() }.store(&mut cells[2]);
+        cells[2].faults[0].is_cut_off = true;
         let said = sentence(&cells);
         assert!(said.contains("is at least 231 ms, of raft under kill-leader. Not recovered"), "{said}");
         assert!(said.ends_with("raft from kill-leader (1 of 3 rounds)."), "{said}");

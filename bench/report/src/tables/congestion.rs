@@ -31,12 +31,13 @@ pub(super) fn sentence(cells: &[Cell]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::internal::{Bottleneck, Extras, Prediction, Resource};
+    use crate::internal::{Bottleneck, Prediction, Resource};
     use crate::testing::cell_of;
 
     fn row(system: &str, share: f64, prediction: Option<Prediction>) -> Cell {
         let mut cell = cell_of(system, 1, 900.0);
-        Extras { congested_share: Some(share), prediction, ..Extras::default() }.store(&mut cell);
+        cell.congested_share = Some(share);
+        cell.prediction = prediction;
         cell
     }
 

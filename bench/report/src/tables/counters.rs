@@ -29,7 +29,7 @@ pub fn layouts(cells: &[Cell]) -> Vec<Layout> {
 
 fn layout(lines: &[Line<'_>]) -> Option<Layout> {
     let cells = || lines.iter().flat_map(|line| &line.cells);
-    let names = BTreeSet::from_iter(cells().flat_map(|cell| cell.own_counters()).map(|(name, _)| name));
+    let names = BTreeSet::from_iter(cells().flat_map(|cell| cell.counters.iter()).map(|(name, _)| name));
     let mut table =
         Table::of(lines).column(CELL, |it| word(&it.first.cell)).column(SYSTEM, |it| word(&it.first.system));
     for name in &names {

@@ -51,7 +51,6 @@ pub(crate) fn table(cells: &[Cell], extent: Extent) -> Option<MetricTable> {
 
 fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {
     let any = |is: fn(&FaultEffect) -> bool| faults.iter().flat_map(|it| &it.repeats).any(|it| is(it));
-    let mut outages = faults.iter().flat_map(|it| &it.line.rounds).flat_map(|it| &it.extras.outages);
     let shows_bound = |it: &Fault<'_>| {
         let times = Quantity::listed().map(|time| time.at(Part::Fault(it.place)));
         let mut bounded = times.filter_map(|time| time.bounded(&it.line.rounds));
@@ -66,7 +65,7 @@ fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {
         (!has_groups, "unavailable: longest time without a response"),
         (has_groups, "unavailable: longest time without a response from the worst group"),
         (
-            is_whole && outages.any(|it| it.client_ns.is_some()),
+            is_whole && any(|it| it.client_ns.is_some()),
             "clients' part: until a request reached a replica that could serve it",
         ),
         (true, "below half, recovered: against the throughput before the first fault"),
@@ -159,7 +158,6 @@ fn replica(fault: &FaultEffect) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::internal::{Extras, Outage};
     use crate::metrics::MEANWHILE;
     use crate::tables::{figures, latex, markdown};
     use crate::testing::{assert_golden, cell, fault, fault_run};
@@ -264,11 +262,16 @@ mod tests {
         let round = |&(seconds, is_cut_off): &(u64, bool)| {
             let ns = Some(seconds * 1_000_000_000);
             let (recovered_ns, recovered_min_ns) = if is_cut_off { (None, ns) } else { (ns, None) };
-            let faults = vec![FaultEffect { unavailable_ns: ns, degraded_ns: ns, recovered_ns, ..fault() }];
-            let outage = Outage { is_cut_off, recovered_min_ns, retries: Some(seconds), ..Outage::default() };
-            let mut cell = Cell { faults, ..cell() };
-            Extras { outages: vec![outage], ..Extras::default() }.store(&mut cell);
-            cell
+            let effect = FaultEffect {
+                unavailable_ns: ns,
+                degraded_ns: ns,
+                recovered_ns,
+                is_cut_off,
+                recovered_min_ns,
+                retries: Some(seconds),
+                ..fault()
+            };
+            Cell { faults: vec![effect], ..cell() }
         };
         table(&Vec::from_iter(rounds.iter().map(round)), extent).unwrap().layout
     }

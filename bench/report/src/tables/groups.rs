@@ -70,7 +70,7 @@ impl<'a> Series<'a> {
     fn all(cells: &'a [Cell]) -> Vec<Self> {
         let mut all: Vec<Self> = Vec::new();
         for line in Line::all(cells) {
-            let name = line.first.place().without(GROUPS).name(&line.first.load);
+            let name = line.first.place.without(GROUPS).name(&line.first.load);
             match all.iter_mut().find(|it| it.name == name && it.system() == line.first.system) {
                 Some(series) => series.lines.push(line),
                 None => all.push(Self { cells, name, figure: Figure::of(line.first), lines: vec![line] }),
@@ -265,7 +265,7 @@ pub(crate) fn layout(cells: &[Cell], extent: Extent) -> Option<Layout> {
 
 /// That of the model, or else the measured part that is saturated.
 fn bottleneck(line: &Line<'_>) -> String {
-    if let Some(prediction) = &line.rounds[0].extras.prediction {
+    if let Some(prediction) = &line.rounds[0].cell.prediction {
         return prediction.bottleneck.as_ref().map_or(ABSENT, |it| &it.sentence).to_owned();
     }
     if line.cells.iter().any(|cell| cell.reasons.contains(&Reason::GeneratorBound)) {
@@ -297,8 +297,8 @@ fn saturated(Busiest { machine, process, link, journal, .. }: Busiest) -> String
 /// How many groups each replica leads: `0+3+1`. Rounds that end alike stand once.
 fn leaders(line: &Line<'_>) -> Entry {
     let mut ends: Vec<String> = Vec::new();
-    for round in line.rounds.iter().filter(|it| !it.extras.group_leaders.is_empty()) {
-        let leaders = || round.extras.group_leaders.iter().flatten().map(|it| u32::from(*it));
+    for round in line.rounds.iter().filter(|it| !it.cell.group_leaders.is_empty()) {
+        let leaders = || round.cell.group_leaders.iter().flatten().map(|it| u32::from(*it));
         let replicas = leaders().map(|it| it + 1).fold(round.cell.replicas, u32::max);
         let led = (0..replicas).map(|replica| leaders().filter(|it| *it == replica).count().to_string());
         ends.push(Vec::from_iter(led).join("+"));
@@ -312,7 +312,6 @@ fn leaders(line: &Line<'_>) -> Entry {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::extras::Extras;
     use crate::{
         Verdict,
         testing::name_at,
@@ -389,7 +388,7 @@ mod tests {
     fn searches_are_ranked_by_their_capacities() {
         let at = |(groups, per_s, p99_ms): (u32, f64, u64)| {
             let name = name_at(&format!("capacity/groups={groups}"), &format!("open:{per_s}"), false);
-            in_groups(groups, Cell { cell: name, ..searched(per_s, p99_ms) })
+            in_groups(groups, searched(per_s, p99_ms).named(name))
         };
         let cells = [(1, 1e3, 1), (1, 2e3, 90), (2, 2e3, 5), (2, 4e3, 90)].map(at);
         let [sweep] = &sweeps(&cells)[..] else { panic!("{:?}", sweeps(&cells)) };
@@ -409,7 +408,7 @@ mod tests {
     fn the_groups_of_each_replica_are_counted() {
         let mut cells = rounds("raft", 4, &[100.0]);
         let group_leaders = vec![Some(1), Some(1), None, Some(1)];
-        Extras { group_leaders, ..Extras::default() }.store(&mut cells[0]);
+        cells[0].group_leaders = group_leaders;
         assert_eq!(layout(&cells, Extent::Whole).unwrap().row(0).last(), Some(&"0+3+0"));
     }
 

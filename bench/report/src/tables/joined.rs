@@ -19,10 +19,10 @@ pub(crate) fn layout(cells: &[Cell], histograms: &Latencies) -> Option<Layout> {
     if cells().any(|cell| !cell.is_service()) {
         return Some(figures::all(&Vec::from_iter(cells().cloned()), Extent::Brief).layout);
     }
-    let has_cells = cells().any(|cell| cell.place().cell != first.place().cell);
-    let mut table = Table::of(&all).column(CELL, |it| word(&it.first.place().cell)).only_if(has_cells);
+    let has_cells = cells().any(|cell| cell.place.cell != first.place.cell);
+    let mut table = Table::of(&all).column(CELL, |it| word(&it.first.place.cell)).only_if(has_cells);
     for key in varied(cells()).iter().filter(|key| *key != LOAD.id) {
-        table = table.titled(key, |it| word(it.first.place().varied.get(key).map_or("", |it| it)));
+        table = table.titled(key, |it| word(it.first.place.varied.get(key).map_or("", |it| it)));
     }
     table = table
         .column(LOAD, |it| word(&it.first.load))
@@ -55,8 +55,8 @@ fn caption(all: &[Line<'_>]) -> String {
         shared(|cell| format!("load {}", cell.load), firsts().collect()),
         shared(|cell| format!("{} replicas", cell.replicas), replicated.collect()),
         shared(
-            |cell| cell.durability.name().to_owned(),
-            firsts().filter(|cell| cell.knows_durability()).collect(),
+            |cell| cell.durability_name().to_owned(),
+            firsts().filter(|cell| cell.durability.is_some()).collect(),
         ),
         Some(shared_parameters(firsts())).filter(|text| !text.is_empty()),
     ];
@@ -76,5 +76,5 @@ fn caption(all: &[Line<'_>]) -> String {
 }
 
 pub(super) fn varied<'a>(cells: impl Iterator<Item = &'a Cell>) -> BTreeSet<String> {
-    cells.flat_map(|cell| cell.place().into_owned().varied.into_keys()).collect()
+    cells.flat_map(|cell| cell.place.parameters().into_keys()).collect()
 }

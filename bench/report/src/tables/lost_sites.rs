@@ -34,7 +34,7 @@ struct Everywhere<'a>(Vec<Loss<'a>>);
 fn losses<'a>(all: &'a [Sited<'a>]) -> Vec<Everywhere<'a>> {
     let everywhere = |row: &'a Sited<'a>, place| {
         let at_sites = row.sites().iter().enumerate().map(|(at, own)| {
-            let rounds = row.row.rounds.iter().filter_map(|it| it.extras.by_site.get(at)?.losses.get(place));
+            let rounds = row.row.rounds.iter().filter_map(|it| it.cell.by_site.get(at)?.losses.get(place));
             Loss { row, site: &own.site, place, rounds: rounds.collect() }
         });
         Everywhere(at_sites.filter(|loss| loss.rounds.first().is_some_and(|it| !it.is_lost)).collect())
@@ -179,7 +179,7 @@ impl Loss<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::internal::{AtSite, Extras};
+    use crate::internal::AtSite;
     use crate::testing::{assert_has, cell_of};
     use crate::{Quantiles, tables::sites};
 
@@ -202,7 +202,7 @@ mod tests {
         };
         let mut cell = cell_of(system, 1, 250.0).named(format!("cell/faults=lose-site:{lost}"));
         let by_site = ["a", "b", "c"].into_iter().zip(after_ms).map(at_site).collect();
-        Extras { by_site, ..Extras::default() }.store(&mut cell);
+        cell.by_site = by_site;
         cell
     }
 

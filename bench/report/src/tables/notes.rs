@@ -39,7 +39,7 @@ pub(crate) fn notes(cells: &[Cell], rows: usize, width: Option<u16>) -> String {
 
 /// The disturbed cycles in a sentence; `None` if there are none.
 pub(crate) fn disturbances(cells: &[Cell]) -> Option<String> {
-    let cycles = BTreeMap::from_iter(cells.iter().flat_map(Cell::turns).map(|it| (it.cycle, it)));
+    let cycles = BTreeMap::from_iter(cells.iter().flat_map(|cell| &cell.turns).map(|it| (it.cycle, it)));
     let counts = Noise::ALL
         .map(|(noise, words)| (cycles.values().filter(|it| it.noise == Some(noise)).count(), words));
     let causes = Vec::from_iter(

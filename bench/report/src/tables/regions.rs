@@ -7,7 +7,7 @@ use crate::format::metrics::CLIENT_SITE;
 /// The rows whose clients have one site, by that site, the fastest systems first.
 pub(crate) fn by_site(cells: &[Cell]) -> Vec<Line<'_>> {
     let mut lines = Line::all(cells.iter().filter(|cell| cell.switches.contains_key(CLIENT_SITE.id)));
-    lines.retain(|it| it.rounds[0].extras.by_site.len() <= 1);
+    lines.retain(|it| it.rounds[0].cell.by_site.len() <= 1);
     let median = |it: &Line<'_>| it.p50_ns.map_or(f64::INFINITY, |spread| spread.median);
     lines.sort_by(|a, b| site(a).cmp(site(b)).then(median(a).total_cmp(&median(b))));
     lines
@@ -26,7 +26,7 @@ mod tests {
     fn cell(system: &str, site: &str, expected_ms: u64) -> Cell {
         let switches = [(CLIENT_SITE.id.to_owned(), site.to_owned())].into();
         let expected_p50_ns = Some(expected_ms * 1_000_000);
-        Cell { cell: site.to_owned(), switches, expected_p50_ns, ..cell_of(system, 1, 250.0) }
+        Cell { switches, expected_p50_ns, ..cell_of(system, 1, 250.0) }.named(site)
     }
 
     #[test]

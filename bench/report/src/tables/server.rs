@@ -8,7 +8,6 @@ use crate::analysis::{
     view::Line,
 };
 use crate::format::{
-    extras::Extras,
     metrics::{CELL, COMMIT_P99, OPERATIONS, SERVER_CORES, SYNC_P99, SYNCING_SHARE},
     numbers::nanoseconds,
 };
@@ -38,7 +37,7 @@ fn examine(cells: &[Cell]) -> Option<(Layout, String)> {
     let first_failed = |it: &Capacity<'_>| it.first_failed()?.offered_per_s;
     let limit_per_s =
         capacities(cells).iter().filter_map(first_failed).reduce(f64::max).unwrap_or(f64::INFINITY);
-    let with_figures = cells.iter().filter(|cell| Extras::without_turns(cell).server.is_some());
+    let with_figures = cells.iter().filter(|cell| cell.server.is_some());
     let by_rate = |cell: &Cell| match Objective::of(cell) {
         Some(_) if cell.fault_schedule.is_some() => None,
         Some(_) => Some(Cell { cell: format!("{}/{}", cell.series()?, cell.load), ..cell.clone() }),
@@ -115,7 +114,7 @@ mod tests {
             let [sync_p99_ns, commit_p99_ns, syncing_ns, cpu_ns] =
                 [sync_p99_ms, commit_p99_ms, syncing_ms, 1500].map(|ms| Some(ms * 1_000_000));
             let server = Some(Server { sync_p99_ns, commit_p99_ns, syncing_ns, cpu_ns, ..Server::default() });
-            Extras { server, ..Extras::default() }.store(&mut cell);
+            cell.server = server;
             layout(&[cell, cell_of("raft", 1, 900.0)]).unwrap().caption
         };
         assert!(
@@ -141,7 +140,7 @@ mod tests {
             let mut cell = Cell { measure_ms, ..searched(1_000.0, 1) };
             let half = Some(measure_ms * 500_000);
             let server = Some(Server { syncing_ns: half, cpu_ns: half, ..Server::default() });
-            Extras { server, ..Extras::default() }.store(&mut cell);
+            cell.server = server;
             cell
         });
         let row = layout(&cells).unwrap().rows.remove(0);
@@ -152,8 +151,7 @@ mod tests {
     fn a_search_is_read_at_the_first_rate_that_failed() {
         let mut cells = [searched(1_000.0, 1), searched(2_000.0, 90), searched(8_000.0, 900)];
         for cell in &mut cells {
-            Extras { server: Some(Server { cpu_ns: Some(1), ..Server::default() }), ..Extras::default() }
-                .store(cell);
+            cell.server = Some(Server { cpu_ns: Some(1), ..Server::default() });
         }
         let caption = layout(&cells).unwrap().caption;
         assert!(caption.contains(&format!("With {}", cells[1].load)), "{caption}");

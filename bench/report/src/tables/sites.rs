@@ -132,7 +132,7 @@ mod tests {
 
     use crate::internal::AtSite;
     use crate::testing::{assert_has, cell_of};
-    use crate::{Quantiles, Validity, format::extras::Extras};
+    use crate::{Quantiles, Validity};
 
     /// Nine of ten operations come from the first site.
     fn led_from(leader: &str, [first_ms, second_ms]: [u64; 2]) -> Cell {
@@ -142,11 +142,10 @@ mod tests {
             response_ns: Quantiles { count, ..Quantiles::default() },
             ..AtSite::default()
         };
-        let mut cell =
-            Cell { cell: leader.into(), leader_site: Some(leader.into()), ..cell_of("raft", 1, 250.0) };
+
         let by_site = [("a", 900, first_ms), ("b", 100, second_ms)].map(site).into();
-        Extras { by_site, ..Extras::default() }.store(&mut cell);
-        cell
+        Cell { leader_site: Some(leader.into()), by_site, ..cell_of("raft", 1, 250.0) }
+            .named(format!("a/leader_site={leader}"))
     }
 
     #[test]

@@ -73,7 +73,8 @@ impl Record<'_> {
     /// The columns of release 0.3.0, which keep their places.
     fn released(&self, varied: &BTreeSet<String>, latencies: &Latencies, origin: &Origin) -> Vec<Field> {
         let Self { ref line, capacity, .. } = *self;
-        let (first, place) = (line.first, line.first.place());
+        let (first, place) = (line.first, &line.first.place);
+        let parameters = place.parameters();
         let named = |(name, value): (&str, String)| (name.to_owned(), value);
         let figure = |metric| self.figure(&Quantity::of_metric(metric));
         let verdict =
@@ -97,7 +98,7 @@ impl Record<'_> {
         let (min, max) = Quantity::of_metric(THROUGHPUT).interval(&line.rounds).unzip();
         let among = |it: &Quantity, times| it.among(&latencies.merged(&line.cells, times)?);
         let merged = |it: Quantity| response_times(&it).map(|times| (it.id(), real(among(&it, times))));
-        let value = |key: &String| (format!("varied.{key}"), text(place.varied.get(key).map_or("", |it| it)));
+        let value = |key: &String| (format!("varied.{key}"), text(parameters.get(key).map_or("", |it| it)));
         let predicted = |cluster| [("predicted", true.to_string()), ("cluster", text(cluster))].map(named);
         let mut fields = Vec::from(names.map(named));
         fields.extend([CAPACITY, OFFERED, THROUGHPUT].map(figure));
@@ -162,7 +163,7 @@ mod tests {
         let (mut cells, _) = fault_run();
         (cells[0].errors, cells[0].visible_ns.p99) = (61_500, Some(570));
         cells[0].counters.insert("elections".into(), 2);
-        cells.push(Cell { cell: "time".into(), clock: own_figures().1, ..Cell::default() });
+        cells.push(Cell { clock: own_figures().1, ..Cell::default() }.named("time"));
         let rows = records_of(&cells, &Latencies::default());
         for (column, fields) in [
             ("clock_bound_p50_ns", ["", "184000"]),

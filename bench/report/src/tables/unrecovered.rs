@@ -47,16 +47,14 @@ fn faults(rounds: &[Round<'_>]) -> Vec<String> {
 /// With a lower bound of 0, no slice was slow: there were only too few of them to show a recovery.
 fn is_unrecovered(round: &Round<'_>, place: usize) -> bool {
     let Some(fault) = round.cell.faults.get(place) else { return false };
-    fault.can_recover()
-        && fault.recovered_ns.is_none()
-        && round.extras.outages[place].recovered_min_ns != Some(0)
+    fault.can_recover() && fault.recovered_ns.is_none() && fault.recovered_min_ns != Some(0)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::FaultEffect;
-    use crate::internal::{Extras, Outage};
+
     use crate::testing::{cell_of, fault, fault_run};
 
     #[test]
@@ -74,8 +72,7 @@ mod tests {
     #[test]
     fn a_system_is_not_blamed_for_too_few_slices() {
         let (mut cells, _) = fault_run();
-        let outages = vec![Outage { recovered_min_ns: Some(0), ..Outage::default() }];
-        Extras { outages, ..Extras::default() }.store(&mut cells[2]);
+        cells[2].faults[0].recovered_min_ns = Some(0);
         assert_eq!(sentence(&cells), "");
     }
 }

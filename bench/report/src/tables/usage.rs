@@ -97,8 +97,10 @@ impl<'a> Usage<'a> {
 
     fn of(cell: &'a Cell) -> Option<Self> {
         let (is_saturated, sentence) = cell
-            .prediction()?
+            .prediction
+            .as_ref()?
             .bottleneck
+            .clone()
             .map_or((false, ABSENT.to_owned()), |it| (it.is_saturated, it.sentence));
         Some(Self { cell: &cell.cell, round: Round::of(cell), is_saturated, sentence })
     }
@@ -121,7 +123,7 @@ impl<'a> Usage<'a> {
     /// Each replica with its name; of more than `listed_max`, the leader and all others together.
     fn groups(&self, listed_max: usize) -> Vec<(String, Vec<usize>)> {
         let (mut groups, mut others) = (Vec::new(), Vec::new());
-        let replicas = self.round.extras.prediction.as_ref().map_or(&[][..], |it| &it.replicas);
+        let replicas = self.round.cell.prediction.as_ref().map_or(&[][..], |it| &it.replicas);
         for (id, replica) in replicas.iter().enumerate() {
             match replica.leads {
                 true => groups.push((format!("leader {id}"), vec![id])),

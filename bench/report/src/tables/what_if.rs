@@ -54,7 +54,7 @@ pub fn gains(cells: &[Cell]) -> Vec<WhatIf> {
         } else {
             (Figure::P50Ns, P50)
         };
-        Some((&it.first.system[..], &it.first.cell, it.first.place().into_owned(), figure, it.value(metric)?))
+        Some((&it.first.system[..], &it.first.cell, it.first.place.clone(), figure, it.value(metric)?))
     });
     let searched = capacities.iter().filter(|it| !it.is_violated()).filter_map(|it| {
         let per_s = it.median().interpolated_per_s().or(it.passed_per_s())?;

@@ -16,6 +16,7 @@ use crate::{
     Interference, LatencyKind, LatencyRecord, Machine, Manifest, Place, Quantiles, Quartet, Reason, Run,
     RunWriter, Slice, Status, Validity, Verdict, book,
     capacity::OBJECTIVE,
+    format::upgrade,
     layout::Layout,
     manifest::FORMAT,
     ratios::FLOOR,
@@ -35,9 +36,10 @@ pub(crate) fn cell() -> Cell {
     Cell {
         system: "raft".into(),
         cell: "saturated".into(),
+        place: Place { cell: "saturated".into(), ..Place::default() },
         round: 1,
         replicas: 3,
-        durability: Durability::Fdatasync,
+        durability: Some(Durability::Fdatasync),
         value_bytes: 256,
         keys: 10_000,
         key_distribution: "uniform".into(),
@@ -97,13 +99,13 @@ pub(crate) fn fault() -> FaultEffect {
 
 /// Three rounds of raft with one fault each, and their slices of 100 ms. Raft does not recover from the last fault.
 pub(crate) fn fault_run() -> (Vec<Cell>, Vec<Slice>) {
-    let mut cells: Vec<Cell> = (1..=3).map(|round| cell_of("raft", round, 900.0)).collect();
+    let mut cells: Vec<Cell> = (1..=3).map(|round| cell_of("raft", round, 900.0).named("faults")).collect();
     for cell in &mut cells {
         let measured = measured_cell();
         (cell.response_ns, cell.service_ns) = (measured.response_ns, measured.service_ns);
         cell.measure_ms = 1_200;
         cell.throughput_per_s = Some((9 * (900 + 30 * u64::from(cell.round))) as f64 / 1.2);
-        (cell.cell, cell.fault_schedule) = ("faults".into(), Some("kill-leader@400ms/300ms".into()));
+        cell.fault_schedule = Some("kill-leader@400ms/300ms".into());
         cell.faults = vec![fault()];
     }
     cells[2].faults[0] = FaultEffect { recovered_ns: None, node: Some(0), ..fault() };
@@ -135,8 +137,15 @@ pub(crate) fn cell_of(system: &str, round: u32, throughput_per_s: f64) -> Cell {
 }
 
 impl Cell {
-    pub(crate) fn named(self, cell: impl Into<String>) -> Self {
-        Self { cell: cell.into(), ..self }
+    /// The same row under another name, with the place that the name describes.
+    pub(crate) fn named(mut self, cell: impl Into<String>) -> Self {
+        self.rename(cell);
+        self
+    }
+
+    pub(crate) fn rename(&mut self, cell: impl Into<String>) {
+        self.cell = cell.into();
+        upgrade::row(self);
     }
 
     /// The same row under an open loop.
@@ -163,10 +172,11 @@ pub(crate) fn name_at(cell: &str, load: &str, again: bool) -> String {
 /// A row of a search for a capacity, at this rate and with a p99 of this many milliseconds.
 pub(crate) fn searched(rate_per_s: f64, p99_ms: u64) -> Cell {
     let mut cell = cell_of("raft", 1, rate_per_s).offered(rate_per_s);
-    cell.cell = name_at("capacity", &cell.load, false);
+
     cell.response_ns.p99 = Some(p99_ms * 1_000_000);
     cell.switches.insert(OBJECTIVE.into(), "p99=10ms".into());
-    cell
+    let name = name_at("capacity", &cell.load, false);
+    cell.named(name)
 }
 
 /// `None`, or a non-negative number with at most three decimals: such numbers survive any correct text format.
@@ -203,89 +213,96 @@ pub(crate) fn any_cell() -> impl Strategy<Value = Cell> {
         collection::vec(sample::select(Reason::ALL.map(|(reason, ..)| reason).to_vec()), 0..4),
     );
     (names, parameters, [(); 5].map(|()| any_quantiles()), rates, rest).prop_map(
-        |(names, parameters, latency, rates, rest)| Cell {
-            system: names.0,
-            cell: names.1,
-            round: names.2,
-            replicas: parameters.0,
-            connections: parameters.0 / 2,
-            durability: parameters.1,
-            value_bytes: parameters.2[0],
-            keys: parameters.2[1],
-            warmup_ms: parameters.2[2],
-            measure_ms: parameters.2[3],
-            seed: parameters.2[4],
-            read_fraction: f64::from(parameters.3) / 1000.0,
-            key_distribution: parameters.4,
-            load: parameters.5,
-            switches: parameters.6,
-            fault_schedule: parameters.7,
-            leader_site: rates.0.map(|_| "ireland".into()),
-            expected_p50_ns: latency[0].p50,
-            offered_per_s: rates.0,
-            throughput_per_s: rates.1,
-            response_ns: latency[0],
-            service_ns: latency[1],
-            lag_ns: latency[2],
-            hand_off_ns: latency[3],
-            freed_ns: latency[4],
-            visible_ns: latency[3],
-            convergence: Convergence {
-                copies_at_acknowledgement: rates.3,
-                after_load_ns: latency[4].p50,
-                after_fault_ns: latency[4].max,
-                overwritten: rates.4,
-            },
-            place: Place::default(),
-            memory_peak_bytes: latency[1].max,
-            activity: latency[1].p50.map(|bursts| Activity { bursts, ..Activity::default() }),
-            counters: BTreeMap::new(),
-            tail_cause: rates.0.map(|_| Cause::Disk),
-            tail: rates.0.map(|_| tail()),
-            interference: Interference {
-                stolen_share: rates.4,
-                foreign_share: rates.3,
-                throttled_ns: latency[0].p90,
-                dropped_datagrams: latency[0].max,
-            },
-            freshness: Freshness {
-                promise: rest.1.map(|_| "no lost update".into()),
-                stale: rates.3,
-                missed_writes: rates.4,
-                values_per_read: rest.1,
-                repairs_per_op: rates.2[0],
-                below_1ms: rates.2[1],
-                below_2ms: rates.2[2],
-                below_5ms: rates.2[3],
-                below_10ms: rates.0,
-                below_50ms: rates.1,
-                later: rates.3,
-            },
-            cpu_us_per_op: rates.2[0],
-            cpu_us_per_op_by_role: CpuByRole { client: rates.2[1], leader: rates.2[2], follower: rates.2[3] },
-            operations_per_request: rates.3,
-            fsyncs_per_op: rates.3,
-            messages_per_op: rates.4,
-            bytes_per_op: rest.1,
-            signatures_per_op: rates.2[2],
-            expected_messages_per_op: rates.3,
-            expected_fsyncs_per_op: rates.4,
-            expected_signatures_per_op: rates.0,
-            round_trips_per_decision: rest.1,
-            errors: rest.0[0],
-            unknown: rest.0[1],
-            retries: latency[1].p50,
-            refusals: latency[1].p90,
-            redirects: latency[1].p99,
-            objective_ns: latency[1].p90,
-            judged_ops: rest.0[2],
-            gossip: own_figures().0.filter(|_| names.3),
-            clock: own_figures().1.filter(|_| !names.3),
-            expected: Some(rest.2).filter(|_| names.3),
-            verdict: rest.2,
-            validity: rest.3,
-            reasons: rest.4,
-            faults: vec![],
+        |(names, parameters, latency, rates, rest)| {
+            Cell {
+                system: names.0,
+
+                round: names.2,
+                replicas: parameters.0,
+                connections: parameters.0 / 2,
+                durability: Some(parameters.1),
+                value_bytes: parameters.2[0],
+                keys: parameters.2[1],
+                warmup_ms: parameters.2[2],
+                measure_ms: parameters.2[3],
+                seed: parameters.2[4],
+                read_fraction: f64::from(parameters.3) / 1000.0,
+                key_distribution: parameters.4,
+                load: parameters.5,
+                switches: parameters.6,
+                fault_schedule: parameters.7,
+                leader_site: rates.0.map(|_| "ireland".into()),
+                expected_p50_ns: latency[0].p50,
+                offered_per_s: rates.0,
+                throughput_per_s: rates.1,
+                response_ns: latency[0],
+                service_ns: latency[1],
+                lag_ns: latency[2],
+                hand_off_ns: latency[3],
+                freed_ns: latency[4],
+                visible_ns: latency[3],
+                convergence: Convergence {
+                    copies_at_acknowledgement: rates.3,
+                    after_load_ns: latency[4].p50,
+                    after_fault_ns: latency[4].max,
+                    overwritten: rates.4,
+                },
+
+                memory_peak_bytes: latency[1].max,
+                activity: latency[1].p50.map(|bursts| Activity { bursts, ..Activity::default() }),
+                counters: BTreeMap::new(),
+                tail_cause: rates.0.map(|_| Cause::Disk),
+                tail: rates.0.map(|_| tail()),
+                interference: Interference {
+                    stolen_share: rates.4,
+                    foreign_share: rates.3,
+                    throttled_ns: latency[0].p90,
+                    dropped_datagrams: latency[0].max,
+                },
+                freshness: Freshness {
+                    promise: rest.1.map(|_| "no lost update".into()),
+                    stale: rates.3,
+                    missed_writes: rates.4,
+                    values_per_read: rest.1,
+                    repairs_per_op: rates.2[0],
+                    below_1ms: rates.2[1],
+                    below_2ms: rates.2[2],
+                    below_5ms: rates.2[3],
+                    below_10ms: rates.0,
+                    below_50ms: rates.1,
+                    later: rates.3,
+                },
+                cpu_us_per_op: rates.2[0],
+                cpu_us_per_op_by_role: CpuByRole {
+                    client: rates.2[1],
+                    leader: rates.2[2],
+                    follower: rates.2[3],
+                },
+                operations_per_request: rates.3,
+                fsyncs_per_op: rates.3,
+                messages_per_op: rates.4,
+                bytes_per_op: rest.1,
+                signatures_per_op: rates.2[2],
+                expected_messages_per_op: rates.3,
+                expected_fsyncs_per_op: rates.4,
+                expected_signatures_per_op: rates.0,
+                round_trips_per_decision: rest.1,
+                errors: rest.0[0],
+                unknown: rest.0[1],
+                retries: latency[1].p50,
+                refusals: latency[1].p90,
+                redirects: latency[1].p99,
+                objective_ns: latency[1].p90,
+                judged_ops: rest.0[2],
+                gossip: own_figures().0.filter(|_| names.3),
+                clock: own_figures().1.filter(|_| !names.3),
+                expected: Some(rest.2).filter(|_| names.3),
+                verdict: rest.2,
+                validity: rest.3,
+                reasons: rest.4,
+                ..Cell::default()
+            }
+            .named(names.1)
         },
     )
 }
@@ -314,11 +331,11 @@ pub(crate) fn own_figures() -> (Option<Gossip>, Option<Clock>) {
 pub(crate) fn spread_cell(name: &str, exchange: &str, nodes: u32) -> Cell {
     Cell {
         system: "gossip".into(),
-        cell: format!("{name}/replicas={nodes}"),
+
         replicas: nodes,
         switches: [("gossip.exchange".to_owned(), exchange.to_owned())].into(),
         gossip: own_figures().0,
-        ..cell()
+        ..cell().named(format!("{name}/replicas={nodes}"))
     }
 }
 
@@ -341,6 +358,7 @@ pub(crate) fn manifest(plan: &str) -> Manifest {
         started,
         finished: started,
         code,
+        versions: [("etcd".to_owned(), "3.5.30".to_owned())].into(),
         etcd_version: Some("3.5.30".into()),
         machine,
         ..Manifest::default()
@@ -476,7 +494,6 @@ pub(crate) fn sample_run() -> Vec<Cell> {
     (cells[2].validity, cells[2].reasons) = (Validity::Suspect, vec![Reason::NotSteady]);
     let no_quantiles = Quantiles::default();
     cells.push(Cell {
-        cell: "latency".into(),
         load: "open:2000".into(),
         throughput_per_s: None,
         response_ns: no_quantiles,
@@ -487,7 +504,7 @@ pub(crate) fn sample_run() -> Vec<Cell> {
         judged_ops: 0,
         validity: Validity::Invalid,
         reasons: vec![Reason::LowSamples, Reason::Unchecked],
-        ..cell()
+        ..cell().named("latency")
     });
     cells
 }

@@ -15,7 +15,6 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use indicatif::ProgressBar;
 use qlab_loadgen::{arrivals::Load as Offered, run::Spec, window::Window};
-use qlab_report::internal::Extras;
 use qlab_report::study::{FORMAT, Findings};
 use qlab_report::{Cell, Reason, Study, Verdict, utc};
 use qlab_timed::calibration::{Work, reference};
@@ -213,7 +212,7 @@ impl Bench<'_> {
         let stated_ns = model.blueprint.processor.time_ns(Work::ReferenceWork) as f64;
         compared.speeds.extend(measured.1.map(|ns| stated_ns / ns));
         let saturated = self.with_prediction(case, &point, round, measured, model)?;
-        let bottleneck = Extras::of(&saturated[1]).prediction.and_then(|it| it.bottleneck);
+        let bottleneck = saturated[1].prediction.as_ref().and_then(|it| it.bottleneck.as_ref());
         compared.bottleneck =
             serde_json::to_value(bottleneck.filter(|it| it.is_saturated).map(|it| it.resource))?;
         let point = at_share(&saturated[0], if case.is_open { NEAR_CAPACITY } else { 0.5 });

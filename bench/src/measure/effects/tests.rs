@@ -113,11 +113,12 @@ fn bounds_ms(silent_ms: Range<u64>, strikes: &[Strike]) -> (bool, Option<u64>) {
         let times = Times { intended_ns: at_ns, sent_ns: at_ns, completed_ns: at_ns };
         recorder.answered(Class::Write, times, false);
     }
-    let faults = match strikes {
+    let mut faults = match strikes {
         [] => Vec::from_iter(outage(&recorder, Loop::Open)),
         _ => effects(strikes, &recorder, Loop::Open),
     };
-    let first = outages(&faults, strikes, &recorder, Loop::Open, |_| None)[0];
+    describe_outages(&mut faults, strikes, &recorder, Loop::Open, |_| None);
+    let first = &faults[0];
     (first.is_cut_off, first.recovered_min_ns.map(|ns| ns / MS))
 }
 

@@ -1,7 +1,7 @@
 //! Congestion controllers and windows between distant sites.
 
 use qlab_report::Cell;
-use qlab_report::internal::{Extras, limiting_share};
+use qlab_report::internal::limiting_share;
 use qlab_transport::STREAM_WINDOW_BYTES;
 
 use super::{FAST, simulate};
@@ -50,7 +50,7 @@ fn clients_have_the_chosen_controller_and_measure_their_windows() {
             &format!("system = 'unreplicated'\ncongestion = '{congestion}'\n{load}"),
         );
         let of_clients = run.measured.outcome.recorder.congested_ns() as f64 / 3e9;
-        let of_row = Extras::of(&run.row).congested_share.unwrap();
+        let of_row = run.row.congested_share.unwrap();
         assert!((of_row - of_clients).abs() < 0.05, "{congestion}: {of_clients}, {of_row}");
         of_clients
     };

@@ -1,7 +1,7 @@
 //! The parts of an outage and the retries, against the census.
 
 use qlab_os::model::census::Census;
-use qlab_report::internal::{Extras, Outage};
+use qlab_report::FaultEffect;
 
 use super::{FAST, Simulated, simulate};
 
@@ -10,8 +10,8 @@ const MS: u64 = 1_000_000;
 const TOLERANCE_NS: u64 = 20 * MS;
 
 impl Simulated {
-    fn outage(&self) -> Outage {
-        Extras::of(&self.row).outages[0]
+    fn outage(&self) -> &FaultEffect {
+        &self.row.faults[0]
     }
 
     /// The time from the first strike until a count of the census grows.
@@ -32,7 +32,7 @@ fn an_election_that_the_replicas_begin_is_the_protocols_part() {
             let run = simulate(FAST, seed, "1300ms", &cell);
             let (outage, elected_ns) = (run.outage(), run.time_to_next_ns(|it| it.elections));
             assert!(elected_ns > 100 * MS, "{cell}: {elected_ns}");
-            let error_ns = outage.protocol_ns.unwrap().abs_diff(elected_ns);
+            let error_ns = outage.protocol_ns().unwrap().abs_diff(elected_ns);
             assert!(error_ns < TOLERANCE_NS, "{cell}: {elected_ns} and {outage:?}");
         }
     }
@@ -45,7 +45,7 @@ fn clients_are_not_charged_for_an_election_that_is_quicker_than_the_work_on_thei
     let mut divided = 0;
     for seed in 0..4 {
         let run = simulate(cluster, seed, "1300ms", cell);
-        let Some(protocol_ns) = run.outage().protocol_ns else { continue };
+        let Some(protocol_ns) = run.outage().protocol_ns() else { continue };
         let elected_ns = run.time_to_next_ns(|it| it.elections);
         assert!(protocol_ns + TOLERANCE_NS > elected_ns, "seed {seed}: {protocol_ns} of {elected_ns}");
         divided += 1;
@@ -83,6 +83,6 @@ fn each_fault_has_its_own_retries() {
     let [first_ns, second_ns] = [0, 1].map(|fault| run.measured.strikes[fault].at_ns.unwrap());
     let of_election = retries_until(second_ns) - retries_until(first_ns);
     assert!(of_election > 0);
-    let outages = Extras::of(&run.row).outages;
+    let outages = &run.row.faults;
     assert_eq!([outages[0].retries, outages[1].retries], [Some(of_election), Some(0)]);
 }

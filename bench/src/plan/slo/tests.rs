@@ -1,5 +1,5 @@
 use qlab_loadgen::{recorder::Times, window::Window};
-use qlab_report::internal::{AtSite, Extras, Outage};
+use qlab_report::internal::AtSite;
 use qlab_report::{Clock, FaultEffect, Quantiles};
 
 use super::*;
@@ -131,8 +131,7 @@ fn an_outage_that_was_cut_off_keeps_no_upper_bound() {
     let mut cell = Cell { faults: vec![fault], measure_ms: 900, ..Cell::default() };
     let recorder = recorded(1, 0, |_| {});
     assert_eq!(misses("unavailable=1h", &recorder, &cell), "");
-    let outages = vec![Outage { is_cut_off: true, ..Outage::default() }];
-    Extras { outages, ..Extras::default() }.store(&mut cell);
+    cell.faults[0].is_cut_off = true;
     assert!(misses("unavailable=1h", &recorder, &cell).contains("it is at least 900 ms"));
 }
 
@@ -141,7 +140,7 @@ fn a_bound_holds_for_every_site_unless_it_names_one() {
     let site =
         |(site, ms): (&str, u64)| AtSite { site: site.into(), mean_ns: Some(ms * MS), ..AtSite::default() };
     let mut row = Cell::default();
-    Extras { by_site: [("oslo", 5), ("lima", 90)].map(site).into(), ..Extras::default() }.store(&mut row);
+    row.by_site = [("oslo", 5), ("lima", 90)].map(site).into();
     let misses = |slo| misses(slo, &recorded(9, 0, |_| ()), &row);
     assert_eq!(misses("site-mean.oslo=5ms,site_mean_ns.lima=90ms,site-mean=90ms"), "");
     assert_eq!(misses("site-mean=5ms"), "site-mean=5ms is missed: it is 90 ms");

@@ -1,6 +1,5 @@
 //! `--precision`.
 
-use qlab_report::internal::Extras;
 use serde_json::{Value, json};
 
 use super::script::{Ran, Script, plan};
@@ -60,7 +59,7 @@ fn saturate_searches_again_in_each_round() {
     let script = Script::new(|_, job| 10_000.0 * f64::from(job.slot.round));
     let ran = script.run(&plan(&format!("precision = '5%'\nturns = 'off'\nrounds = 2\n{cell}")));
     let of_raft = ran.cells().iter().filter(|cell| cell.system == "raft");
-    let outstanding: Vec<_> = of_raft.filter_map(|cell| Extras::of(cell).outstanding).collect();
+    let outstanding: Vec<_> = of_raft.filter_map(|cell| cell.outstanding).collect();
     assert!(outstanding.len() == 5 && outstanding.is_sorted_by(|a, b| a < b), "{outstanding:?}");
 }
 

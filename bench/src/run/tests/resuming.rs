@@ -1,14 +1,13 @@
 //! `--resume`.
 
 use qlab_report::Status;
-use qlab_report::internal::Extras;
 
 use super::precision::{noisy, precise};
 use super::script::{Event, Ran, Script, plan};
 use crate::plan::Plan;
 
 fn cycles(ran: &Ran) -> Vec<u32> {
-    ran.cells().iter().flat_map(|cell| Extras::of(cell).turns).map(|turn| turn.cycle).collect()
+    ran.cells().iter().flat_map(|cell| &cell.turns).map(|turn| turn.cycle).collect()
 }
 
 /// Wherever a run ends early, it must come to the rows of a whole run, and measure no step twice but the

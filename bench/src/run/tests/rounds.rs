@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use qlab_report::internal::Extras;
-
 use super::script::{Event, Script, plan};
 
 const TWO_SYSTEMS: &str = "[[cell]]\nname = 'a'\nsystem = ['raft', 'abd']\nload = 'closed:64'\n";
@@ -71,7 +69,7 @@ fn open_loops_take_turns_before_closed_ones_and_faults_take_none() {
     let ran = Script::steady().run(&plan(&text));
     assert_eq!(ran.script.interleaved, [["1 raft c", "1 abd c"], ["1 raft a", "1 abd a"]]);
     assert_eq!(ran.script.measured[4..], ["1 raft b"]);
-    let cycles = ran.cells().iter().flat_map(|cell| Extras::of(cell).turns).map(|turn| turn.cycle);
+    let cycles = ran.cells().iter().flat_map(|cell| &cell.turns).map(|turn| turn.cycle);
     assert_eq!(cycles.collect::<Vec<_>>(), [1, 1, 2, 2]);
 }
 

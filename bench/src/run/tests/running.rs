@@ -50,8 +50,7 @@ fn no_rate_exceeds_one_that_cost_the_leader_even_after_resuming() {
 #[test]
 fn saturate_stays_below_a_closed_loop_that_cost_the_leader() {
     let ran = Script::steady().with(1, Event::LostLeader).run(&plan("--load saturate"));
-    let outstanding: Vec<_> =
-        ran.cells().iter().map(|cell| qlab_report::internal::Extras::of(cell).outstanding).collect();
+    let outstanding: Vec<_> = ran.cells().iter().map(|cell| cell.outstanding).collect();
     assert_eq!(outstanding, [Some(32), Some(16)]);
 }
 

@@ -8,7 +8,7 @@ use anyhow::{bail, ensure};
 use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::recorder::Recorder;
 use qlab_loadgen::window::Window;
-use qlab_report::internal::{Extras, Turn};
+use qlab_report::internal::Turn;
 use qlab_report::manifest::FORMAT;
 use qlab_report::{Cell, Health, Manifest, Quantiles, Run, Validity, Verdict};
 use tempfile::TempDir;
@@ -191,30 +191,29 @@ impl Script {
             interrupt: &self.interrupt,
         };
         let capacity_per_s = (self.capacity_per_s)(plan, job);
-        let mut extras = Extras::default();
+        let mut saturating = None;
         let (per_s, latency_s) = match job.point.load {
             Load::Offered(Offered::Open { rate_per_s, .. }) if rate_per_s <= capacity_per_s => {
                 (rate_per_s, UNQUEUED_S)
             }
             Load::Offered(Offered::Open { .. }) => (capacity_per_s, 1.0),
             Load::Offered(Offered::Closed { outstanding }) => {
-                extras.outstanding = trial.saturates().then_some(outstanding);
+                saturating = trial.saturates().then_some(outstanding);
                 let per_s = capacity_per_s.min(f64::from(outstanding) / UNQUEUED_S);
                 (per_s, f64::from(outstanding) / per_s)
             }
             load => panic!("the runner has not chosen a load for {load}"),
         };
         let latency_ns = Some((latency_s * 1e9) as u64);
-        let mut cell = Cell {
+        Cell {
+            outstanding: saturating,
             offered_per_s: job.point.load.rate_per_s(),
             throughput_per_s: Some(per_s),
             response_ns: Quantiles { p50: latency_ns, p99: latency_ns, count: 1_000, ..Quantiles::default() },
             verdict: Verdict::Linearizable,
             validity: Validity::Valid,
             ..trial.row()
-        };
-        extras.store(&mut cell);
-        cell
+        }
     }
 }
 
@@ -242,7 +241,7 @@ impl Measurer for Script {
             // The window is one turn.
             let operations = measured.cell.throughput_per_s.unwrap() as u64;
             let turns = vec![Turn { cycle, operations, length_ns: 1_000_000_000, ..Turn::default() }];
-            Extras { turns, ..Extras::of(&measured.cell) }.store(&mut measured.cell);
+            measured.cell.set_turns(turns);
             rows.push(results.add(job, measured)?);
         }
         Ok(rows)

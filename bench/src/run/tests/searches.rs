@@ -1,7 +1,6 @@
 //! Searches for a capacity, and for the closed loop that saturates a system.
 
 use qlab_report::capacity::capacities;
-use qlab_report::internal::Extras;
 use qlab_report::place::Step;
 use qlab_report::{Cell, Verdict};
 
@@ -100,7 +99,7 @@ fn a_saturated_throughput_spares_the_search_its_climb() {
 fn saturate_searches_in_the_first_round_and_stores_none_of_its_steps() {
     let ran = Script::steady().run(&plan(&format!("rounds = 3\n{SATURATE}")));
     // A queue of 40 ms at 10,000 per second.
-    let outstanding: Vec<_> = ran.cells().iter().map(|cell| Extras::of(cell).outstanding).collect();
+    let outstanding: Vec<_> = ran.cells().iter().map(|cell| cell.outstanding).collect();
     assert_eq!(outstanding, [Some(400); 3]);
     let measured_in = |round: &str| ran.script.measured.iter().filter(|it| it.starts_with(round)).count();
     assert_eq!(["1", "2", "3"].map(measured_in), [7, 1, 1]);

@@ -58,8 +58,8 @@ fn floor_with_equal_load<'a>(cells: &'a [Cell], own: &Cell) -> Option<&'a Cell> 
         pairs.all(|(of_floor, own)| of_floor == own || matches!(own.0, "replicas" | "switches"))
     };
     let floors =
-        cells.iter().filter(|it| it.system == floor_of(&own.system) && it.place().cell == own.place().cell);
-    floors.filter(|it| it.plain_switches().is_empty()).find(has_equal_load)
+        cells.iter().filter(|it| it.system == floor_of(&own.system) && it.place.cell == own.place.cell);
+    floors.filter(|it| it.switches.is_empty()).find(has_equal_load)
 }
 
 /// Why the runs have not both measured this system in this cell with the same parameters; `None` if they have.
@@ -80,7 +80,7 @@ pub(super) fn changed_parameter(before: &Cell, after: &Cell) -> Option<Omission>
 
 /// The names and values of the row's parameters. One that is unknown is taken to be unchanged.
 fn parameters(cell: &Cell) -> [(&'static str, Value); 10] {
-    let (mut switches, unknown) = (cell.plain_switches(), || json!(UNKNOWN_DURABILITY.1));
+    let (mut switches, unknown) = (cell.switches.clone(), || json!(UNKNOWN_DURABILITY.1));
     switches.remove(UNKNOWN_DURABILITY.0);
     [
         ("load", json!(cell.load)),
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn a_parameter_that_is_unknown_in_one_run_has_not_changed() {
-        let before = Cell { replicas: 3, ..Cell::default() };
+        let before = Cell { replicas: 3, durability: Some(Durability::Fdatasync), ..Cell::default() };
         let mut after = Cell::default();
         after.set_durability(None);
         assert_eq!(changed_parameter(&before, &after), None);

@@ -164,7 +164,7 @@ fn a_wide_interval_cannot_tell_and_the_rounds_that_it_asks_for_can() {
 fn single_rounds_of_other_plans_show_their_figures() {
     let mut other = run(1, 0.25, 1.0);
     other.manifest.plan = "quorum".into();
-    other.cells.iter_mut().for_each(|cell| cell.cell = "renamed".into());
+    other.cells.iter_mut().for_each(|cell| cell.rename("renamed"));
     let comparison = compare(&run(1, 0.5, 1.0), &other).unwrap();
     assert_eq!(
         (of_raft(&comparison, "throughput").absolute.medians(), conclusion(&comparison)),
@@ -228,7 +228,7 @@ fn a_change_must_exceed_that_of_the_same_etcd() {
     assert_eq!(noisy.noise[1], format!("for throughput -30 % to +43 %, {reason}"));
     assert_eq!(compare(&before, &run(0.3, 70.0)).unwrap().count(Change::Worse), 1);
     let mut newer = run(0.4, 70.0);
-    newer.manifest.etcd_version = Some("3.6.0".into());
+    newer.manifest.set_version("etcd", "3.6.0");
     let newer = compare(&before, &newer).unwrap();
     assert_eq!((newer.count(Change::Worse), newer.noise.len()), (1, 1));
 }
@@ -305,7 +305,7 @@ fn without_a_floor_the_effects_of_settings_are_compared() {
 
 #[test]
 fn a_row_with_options_of_its_own_has_the_floor_of_its_cell() {
-    let run = |share| edited(share, |cell| cell.cell += "/raft.batching=false");
+    let run = |share| edited(share, |cell| cell.rename(format!("{}/raft.batching=false", cell.cell)));
     assert_eq!(compare(&run(0.5), &run(0.3)).unwrap().count(Change::Worse), 1);
     let over_floor = crate::analysis::rows::rows(&run(0.5).cells)[1].throughput_over_floor;
     assert!(over_floor.is_some_and(|ratio| (0.48..0.5).contains(&ratio)), "{over_floor:?}");

@@ -2,27 +2,27 @@
 
 use super::{Part, Quantity, Round};
 use crate::FaultEffect;
-use crate::format::outage::Outage;
+
 use crate::spread::Spread;
 
 /// The lower bound of a time after one fault; `None` if it was not cut off.
-pub(super) type Bound = fn(&FaultEffect, Outage) -> Option<u64>;
+pub(super) type Bound = fn(&FaultEffect) -> Option<u64>;
 
-pub(super) fn of_silence(fault: &FaultEffect, outage: Outage) -> Option<u64> {
-    fault.unavailable_ns.filter(|_| outage.is_cut_off)
+pub(super) fn of_silence(fault: &FaultEffect) -> Option<u64> {
+    fault.unavailable_ns.filter(|_| fault.is_cut_off)
 }
 
-pub(super) fn of_protocol_part(_: &FaultEffect, outage: Outage) -> Option<u64> {
-    outage.protocol_ns.filter(|_| outage.is_cut_off)
+pub(super) fn of_protocol_part(fault: &FaultEffect) -> Option<u64> {
+    fault.protocol_ns().filter(|_| fault.is_cut_off)
 }
 
-pub(super) fn of_degradation(fault: &FaultEffect, _: Outage) -> Option<u64> {
+pub(super) fn of_degradation(fault: &FaultEffect) -> Option<u64> {
     fault.degraded_ns.filter(|ns| *ns > 0 && fault.recovered_ns.is_none())
 }
 
 /// Where no bound is stored, any time may be the true one.
-pub(super) fn of_recovery(fault: &FaultEffect, outage: Outage) -> Option<u64> {
-    (fault.can_recover() && fault.recovered_ns.is_none()).then(|| outage.recovered_min_ns.unwrap_or(0))
+pub(super) fn of_recovery(fault: &FaultEffect) -> Option<u64> {
+    (fault.can_recover() && fault.recovered_ns.is_none()).then(|| fault.recovered_min_ns.unwrap_or(0))
 }
 
 /// The rounds of a time that was cut off in some of them.
@@ -45,9 +45,9 @@ impl Quantity {
     /// the highest bound of any fault.
     pub fn lower_bound(&self, round: &Round<'_>) -> Option<f64> {
         let (bound, mut highest_ns) = (self.definition().bound?, None);
-        for (at, (fault, outage)) in round.cell.faults.iter().zip(&round.extras.outages).enumerate() {
+        for (at, fault) in round.cell.faults.iter().enumerate() {
             if self.part.as_ref().is_none_or(|part| *part == Part::Fault(at)) {
-                highest_ns = highest_ns.max(bound(fault, *outage));
+                highest_ns = highest_ns.max(bound(fault));
             }
         }
         highest_ns.map(|ns| ns as f64)

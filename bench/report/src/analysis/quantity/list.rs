@@ -9,7 +9,7 @@ use super::source::{Source::*, real};
 use crate::analysis::capacity::visible_p99_ns;
 use crate::format::metrics::Unit::{Count, Microseconds, Nanoseconds, Number};
 use super::bounds;
-use crate::format::{congestion::limiting_share, latencies::Times::*, metrics::*, numbers::ratio, outage::Outage};
+use crate::format::{congestion::limiting_share, latencies::Times::*, metrics::*, numbers::ratio};
 use crate::{Cell, FaultEffect, Gossip, Verdict};
 
 /// Small virtual machines often pause for so long.
@@ -67,18 +67,18 @@ pub(super) static LIST: &[Definition] = &[
     figure("refusals", "refusals", REFUSALS, Context, Whole(|it| it.cell.refusals)).on(&[Main]).if_any(|it| it.refusals > Some(0)),
     figure("redirects", "redirects", REDIRECTS, Context, Whole(|it| it.cell.redirects)).on(&[Main]).if_any(|it| it.redirects > Some(0)),
     // Faults.
-    expected("struck at", "struck_at_ns", STRUCK_AT, Fault(every, |it, _, _| real(it.at_ns))),
-    figure("unavailable", "unavailable_ns", UNAVAILABLE, Wait, Fault(every, |it, _, _| real(it.unavailable_ns))).cut_off(bounds::of_silence).slack(PAUSE_NS).on(&[Faults]),
-    figure("unavailable protocol", "unavailable_protocol_ns", PROTOCOL_PART, Context, Fault(every, |_, it, _| real(it.protocol_ns))).cut_off(bounds::of_protocol_part).slack(PAUSE_NS).on(&[Faults]),
-    figure("unavailable client", "unavailable_client_ns", CLIENT_PART, Context, Fault(every, |_, it, _| real(it.client_ns))).slack(PAUSE_NS).on(&[Faults]),
-    figure("below half", "degraded_ns", DEGRADED, Wait, Fault(every, |it, _, _| real(it.degraded_ns))).cut_off(bounds::of_degradation).slack(SLICE_NS).on(&[Faults]),
-    figure("recovered", "recovered_ns", RECOVERED, Wait, Fault(every, |it, _, _| real(it.recovered_ns))).cut_off(bounds::of_recovery).slack(SLICE_NS).on(&[Faults]),
+    expected("struck at", "struck_at_ns", STRUCK_AT, Fault(every, |it, _| real(it.at_ns))),
+    figure("unavailable", "unavailable_ns", UNAVAILABLE, Wait, Fault(every, |it, _| real(it.unavailable_ns))).cut_off(bounds::of_silence).slack(PAUSE_NS).on(&[Faults]),
+    figure("unavailable protocol", "unavailable_protocol_ns", PROTOCOL_PART, Context, Fault(every, |it, _| real(it.protocol_ns()))).cut_off(bounds::of_protocol_part).slack(PAUSE_NS).on(&[Faults]),
+    figure("unavailable client", "unavailable_client_ns", CLIENT_PART, Context, Fault(every, |it, _| real(it.client_ns))).slack(PAUSE_NS).on(&[Faults]),
+    figure("below half", "degraded_ns", DEGRADED, Wait, Fault(every, |it, _| real(it.degraded_ns))).cut_off(bounds::of_degradation).slack(SLICE_NS).on(&[Faults]),
+    figure("recovered", "recovered_ns", RECOVERED, Wait, Fault(every, |it, _| real(it.recovered_ns))).cut_off(bounds::of_recovery).slack(SLICE_NS).on(&[Faults]),
     figure("unrecovered", "unrecovered", own(Count, "faults after which the throughput did not become normal again"), Failure, Whole(|it| it.unrecovered())).compared_if(|it| it.fault_schedule.is_some()).join(Total),
-    figure("meanwhile", "meanwhile_per_s", MEANWHILE, Detail, Fault(every, |it, _, row| it.answered_per_s(row.measure_ms))).better(More).on(&[Faults]),
-    figure("caught up", "caught_up_ns", CAUGHT_UP, Wait, Fault(adds_replica, |it, _, _| real(it.caught_up_ns))).slack(PAUSE_NS).on(&[Faults]),
-    figure("p99 before", "p99_before_ns", P99_BEFORE, Detail, Fault(every, |it, _, _| real(it.p99_before_ns))).slack(PAUSE_NS).latency().on(&[Faults]).if_any(changes_voters),
-    figure("p99 meanwhile", "p99_meanwhile_ns", P99_MEANWHILE, Detail, Fault(every, |it, _, _| real(it.p99_meanwhile_ns))).slack(PAUSE_NS).latency().on(&[Faults]).if_any(changes_voters),
-    figure("failed in fault", "failed_in_fault", own(Count, "operations without a result that are due to one fault"), Context, Fault(every, |it, _, row| attributes_failures(row).then_some(it.failed as f64))).join(Total),
+    figure("meanwhile", "meanwhile_per_s", MEANWHILE, Detail, Fault(every, |it, row| it.answered_per_s(row.measure_ms))).better(More).on(&[Faults]),
+    figure("caught up", "caught_up_ns", CAUGHT_UP, Wait, Fault(adds_replica, |it, _| real(it.caught_up_ns))).slack(PAUSE_NS).on(&[Faults]),
+    figure("p99 before", "p99_before_ns", P99_BEFORE, Detail, Fault(every, |it, _| real(it.p99_before_ns))).slack(PAUSE_NS).latency().on(&[Faults]).if_any(changes_voters),
+    figure("p99 meanwhile", "p99_meanwhile_ns", P99_MEANWHILE, Detail, Fault(every, |it, _| real(it.p99_meanwhile_ns))).slack(PAUSE_NS).latency().on(&[Faults]).if_any(changes_voters),
+    figure("failed in fault", "failed_in_fault", own(Count, "operations without a result that are due to one fault"), Context, Fault(every, |it, row| attributes_failures(row).then_some(it.failed as f64))).join(Total),
     // Decisions of single values, and locks.
     figure("round trips/decision", "round_trips_per_decision", ROUND_TRIPS, Cost, Real(|it| it.cell.round_trips_per_decision)).on(&[Main]),
     figure("hand-off p50", "hand_off_p50_ns", HAND_OFF_P50, Speed, Quantile(|it| it.cell.hand_off_ns, 500)).on(&[Main]),
@@ -142,18 +142,18 @@ pub(super) static LIST: &[Definition] = &[
     figure("site write p50", "site_write_p50_ns", WRITE_P50, Detail, Site(|it| it.write_ns.p50)).slack(TIMER_NS).latency().on(&[Sites]),
     figure("site write p99", "site_write_p99_ns", WRITE_P99, Detail, Site(|it| it.write_ns.p99)).slack(TIMER_NS).latency().on(&[Sites]),
     figure("site unavailable", "site_unavailable_ns", UNAVAILABLE, Wait, Loss(|it| it.unavailable_ns)).slack(PAUSE_NS).on(&[Losses]),
-    figure("site unavailable protocol", "site_unavailable_protocol_ns", PROTOCOL_PART, Context, Loss(|it| Outage::new(it.unavailable_ns, it.client_ns).protocol_ns)).slack(PAUSE_NS).on(&[Losses]),
+    figure("site unavailable protocol", "site_unavailable_protocol_ns", PROTOCOL_PART, Context, Loss(|it| it.protocol_ns())).slack(PAUSE_NS).on(&[Losses]),
     figure("site unavailable client", "site_unavailable_client_ns", CLIENT_PART, Context, Loss(|it| it.client_ns)).slack(PAUSE_NS).on(&[Losses]),
     figure("p50 after", "p50_after_ns", P50_AFTER, Detail, Loss(|it| it.after_ns.p50)).latency().on(&[Losses]),
     figure("p99 after", "p99_after_ns", P99_AFTER, Detail, Loss(|it| it.after_ns.p99)).latency().on(&[Losses]),
     // What the members of a product report.
-    figure("sync mean", "server_sync_mean_ns", SYNC_MEAN, Context, Whole(|it| it.extras.server?.sync_mean_ns)).on(&[Server]),
-    figure("sync p99", "server_sync_p99_ns", SYNC_P99, Context, Whole(|it| it.extras.server?.sync_p99_ns)).on(&[Server]),
-    figure("syncing", "server_syncing_share", SYNCING_SHARE, Context, Real(|it| it.of_window(it.extras.server?.syncing_ns))).form(percent::<0>).on(&[Server]),
-    figure("commit mean", "server_commit_mean_ns", COMMIT_MEAN, Context, Whole(|it| it.extras.server?.commit_mean_ns)).on(&[Server]),
-    figure("commit p99", "server_commit_p99_ns", COMMIT_P99, Context, Whole(|it| it.extras.server?.commit_p99_ns)).on(&[Server]),
-    figure("CPU cores", "server_cores", SERVER_CORES, Context, Real(|it| it.of_window(it.extras.server?.cpu_ns))).form(decimals::<2>).on(&[Server]),
-    figure("leader changes", "server_leader_changes", LEADER_CHANGES, Context, Whole(|it| it.extras.server?.leader_changes)).join(Total).on(&[Server]),
+    figure("sync mean", "server_sync_mean_ns", SYNC_MEAN, Context, Whole(|it| it.cell.server?.sync_mean_ns)).on(&[Server]),
+    figure("sync p99", "server_sync_p99_ns", SYNC_P99, Context, Whole(|it| it.cell.server?.sync_p99_ns)).on(&[Server]),
+    figure("syncing", "server_syncing_share", SYNCING_SHARE, Context, Real(|it| it.of_window(it.cell.server?.syncing_ns))).form(percent::<0>).on(&[Server]),
+    figure("commit mean", "server_commit_mean_ns", COMMIT_MEAN, Context, Whole(|it| it.cell.server?.commit_mean_ns)).on(&[Server]),
+    figure("commit p99", "server_commit_p99_ns", COMMIT_P99, Context, Whole(|it| it.cell.server?.commit_p99_ns)).on(&[Server]),
+    figure("CPU cores", "server_cores", SERVER_CORES, Context, Real(|it| it.of_window(it.cell.server?.cpu_ns))).form(decimals::<2>).on(&[Server]),
+    figure("leader changes", "server_leader_changes", LEADER_CHANGES, Context, Whole(|it| it.cell.server?.leader_changes)).join(Total).on(&[Server]),
     // Predictions.
     figure("loop use", "loop_use", LOOP_USE, Context, Replica(|it| it.main_loop)).join(Middle).on(&[Usage]),
     figure("journal use", "journal_use", JOURNAL_USE, Context, Replica(|it| it.journal)).join(Middle).on(&[Usage]),
@@ -187,24 +187,24 @@ pub(super) static LIST: &[Definition] = &[
     figure("counter share", "counter_share", own(Unit::Share, "a counter `PART_of_WHOLE` relative to the counter `WHOLE`"), Context, Counter(|row, name, count| divided(row, name).filter(|it| it.0.is_none()).map(|it| count / it.1))).better(Neither),
     figure("counter mean", "counter_mean_ns", own(Nanoseconds, "a counter `TIME_us_of_WHOLE` divided by the counter `WHOLE`"), Context, Counter(|row, name, us| divided(row, name).filter(|it| it.0.is_some()).map(|it| us / it.1 * 1e3))).better(Neither),
     figure("new leaders", "elected", ELECTED.shown("new\nleaders"), Context, Whole(|it| Some(it.cell.activity?.elected))).join(Total).on(&[Main]).if_any(|it| !it.rotates_leader() && it.activity.is_some_and(|it| it.elected > 0)),
-    figure("meanwhile share", "meanwhile_share", own(Unit::Share, "`meanwhile` relative to the rate that an open loop offers"), Context, Fault(every, |it, _, row| Some(it.answered_per_s(row.measure_ms)? / row.offered_per_s?))).better(More),
+    figure("meanwhile share", "meanwhile_share", own(Unit::Share, "`meanwhile` relative to the rate that an open loop offers"), Context, Fault(every, |it, row| Some(it.answered_per_s(row.measure_ms)? / row.offered_per_s?))).better(More),
     figure("interpolated capacity", "interpolated_capacity_per_s", INTERPOLATED, Context, Searched(|it| it.interpolated_per_s())).better(More),
     // How much travels together.
-    figure("ops/datagram", "ops_per_datagram", PER_DATAGRAM, Context, Real(|it| it.extras.ops_per_datagram)).better(Neither).on(&[Main]),
+    figure("ops/datagram", "ops_per_datagram", PER_DATAGRAM, Context, Real(|it| it.cell.ops_per_datagram)).better(Neither).on(&[Main]),
     // Turns.
-    figure("outstanding", "outstanding", OUTSTANDING, Context, Whole(|it| it.extras.outstanding.map(u64::from))).better(Neither).on(&[Main]),
-    figure("turns", "turns_kept", TURNS_KEPT, Context, Whole(|it| Some(it.extras.in_turns?.kept))).better(Neither).join(Total).compared_if(|_| false),
-    figure("replaced turns", "turns_replaced", TURNS_REPLACED, Context, Whole(|it| Some(it.extras.in_turns?.replaced))).join(Total).compared_if(|_| false),
+    figure("outstanding", "outstanding", OUTSTANDING, Context, Whole(|it| it.cell.outstanding.map(u64::from))).better(Neither).on(&[Main]),
+    figure("turns", "turns_kept", TURNS_KEPT, Context, Whole(|it| Some(it.cell.in_turns?.kept))).better(Neither).join(Total).compared_if(|_| false),
+    figure("replaced turns", "turns_replaced", TURNS_REPLACED, Context, Whole(|it| Some(it.cell.in_turns?.replaced))).join(Total).compared_if(|_| false),
     // The busiest parts.
-    figure("busiest group", "busiest_group_share", BUSIEST_GROUP, Context, Real(|it| it.extras.busiest.group)).form(percent::<0>),
-    figure("busiest process", "busiest_process_cores", BUSIEST_PROCESS, Context, Real(|it| it.extras.busiest.process)).better(Neither).compared_if(|_| false),
-    figure("busiest machine", "busiest_machine_share", BUSIEST_MACHINE, Context, Real(|it| it.extras.busiest.machine)).better(Neither).compared_if(|_| false),
-    figure("busiest journal", "busiest_journal_share", BUSIEST_JOURNAL, Context, Real(|it| it.extras.busiest.journal)).better(Neither).compared_if(|_| false),
-    figure("busiest link", "busiest_link_share", BUSIEST_LINK, Context, Real(|it| it.extras.busiest.link)).better(Neither).compared_if(|_| false),
-    figure("busiest sender", "busiest_sent_bytes_per_s", BUSIEST_SENDER, Context, Real(|it| it.extras.busiest.sent_bytes_per_s)).better(Neither).compared_if(|_| false),
+    figure("busiest group", "busiest_group_share", BUSIEST_GROUP, Context, Real(|it| it.cell.busiest.group)).form(percent::<0>),
+    figure("busiest process", "busiest_process_cores", BUSIEST_PROCESS, Context, Real(|it| it.cell.busiest.process)).better(Neither).compared_if(|_| false),
+    figure("busiest machine", "busiest_machine_share", BUSIEST_MACHINE, Context, Real(|it| it.cell.busiest.machine)).better(Neither).compared_if(|_| false),
+    figure("busiest journal", "busiest_journal_share", BUSIEST_JOURNAL, Context, Real(|it| it.cell.busiest.journal)).better(Neither).compared_if(|_| false),
+    figure("busiest link", "busiest_link_share", BUSIEST_LINK, Context, Real(|it| it.cell.busiest.link)).better(Neither).compared_if(|_| false),
+    figure("busiest sender", "busiest_sent_bytes_per_s", BUSIEST_SENDER, Context, Real(|it| it.cell.busiest.sent_bytes_per_s)).better(Neither).compared_if(|_| false),
     // Retries and congestion.
-    figure("retries in fault", "retries_in_fault", FAULT_RETRIES, Context, Fault(every, |_, it, _| real(it.retries))).on(&[Faults]).added(),
-    figure("congested", "congested_share", CONGESTED, Context, Real(|it| it.extras.congested_share)).form(percent::<0>).compared_if(|_| false).on(&[Main]).if_any(|it| limiting_share(it).is_some()).added(),
+    figure("retries in fault", "retries_in_fault", FAULT_RETRIES, Context, Fault(every, |it, _| real(it.retries))).on(&[Faults]).added(),
+    figure("congested", "congested_share", CONGESTED, Context, Real(|it| it.cell.congested_share)).form(percent::<0>).compared_if(|_| false).on(&[Main]).if_any(|it| limiting_share(it).is_some()).added(),
 ];
 
 /// The metric of a figure that no file stores.

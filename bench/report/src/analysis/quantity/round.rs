@@ -1,14 +1,14 @@
 //! One round of a row: what figures are read from.
 
 use crate::analysis::capacity::{Capacity, Search};
-use crate::format::{by_site::AtSite, extras::Extras, faults::has_struck};
+use crate::format::{by_site::AtSite, faults::has_struck};
 use crate::{Cell, FaultEffect, OUTAGE};
 
-/// One measurement, with the figures for which [`Cell`] has no field.
+/// One measurement.
 #[derive(Clone, Debug)]
 pub struct Round<'a> {
     pub(crate) cell: &'a Cell,
-    pub(crate) extras: Extras,
+
     /// The search that ended with this measurement.
     pub(super) search: Option<&'a Search<'a>>,
 }
@@ -16,12 +16,7 @@ pub struct Round<'a> {
 impl<'a> Round<'a> {
     /// Unpacks a row.
     pub fn of(cell: &'a Cell) -> Self {
-        Self { cell, extras: Extras::without_turns(cell), search: None }
-    }
-
-    /// For figures that are fields of a cell.
-    pub(crate) fn without_extras(cell: &'a Cell) -> Self {
-        Self { cell, extras: Extras::default(), search: None }
+        Self { cell, search: None }
     }
 
     /// That at the highest rate that passed, or else at the lowest that failed.
@@ -74,13 +69,13 @@ impl<'a> Round<'a> {
     }
 
     pub(super) fn mean_of_sites_ns(&self) -> Option<f64> {
-        let (sites, count) = (&self.extras.by_site, |site: &AtSite| site.response_ns.count as f64);
+        let (sites, count) = (&self.cell.by_site, |site: &AtSite| site.response_ns.count as f64);
         let sum: f64 = sites.iter().map(|site| count(site) * site.mean_ns.unwrap_or(0) as f64).sum();
         Some(sum / sites.iter().map(count).reduce(|sum, count| sum + count)?)
     }
 
     /// The remaining site with the highest mean response time.
     pub(super) fn worst_site(&self) -> Option<&AtSite> {
-        self.extras.by_site.iter().max_by_key(|site| (site.remains(), site.mean_ns))
+        self.cell.by_site.iter().max_by_key(|site| (site.remains(), site.mean_ns))
     }
 }

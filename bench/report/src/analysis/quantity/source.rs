@@ -7,7 +7,6 @@ use crate::analysis::capacity::Search;
 use crate::format::{
     by_site::{AtSite, SiteLoss},
     latencies::Times,
-    outage::Outage,
     prediction::ReplicaUse,
 };
 use crate::{Cell, FaultEffect, Gossip, Quantiles, Quartet};
@@ -29,7 +28,7 @@ pub(super) enum Source {
     /// Only the first round of a search has an overload.
     Overload(fn(&Search<'_>, &Cell, &FaultEffect) -> Option<f64>),
     /// The faults that must have the figure, and that of one.
-    Fault(fn(&FaultEffect) -> bool, fn(&FaultEffect, Outage, &Cell) -> Option<f64>),
+    Fault(fn(&FaultEffect) -> bool, fn(&FaultEffect, &Cell) -> Option<f64>),
     Site(fn(&AtSite) -> Option<u64>),
     Loss(fn(&SiteLoss) -> Option<u64>),
     Replica(fn(&ReplicaUse) -> f64),
@@ -65,26 +64,24 @@ impl Source {
     }
 
     /// The parts that should have a value, each with its value.
-    pub(super) fn parts(self, Round { cell, extras, .. }: &Round<'_>) -> Vec<(Part, Option<f64>)> {
+    pub(super) fn parts(self, Round { cell, .. }: &Round<'_>) -> Vec<(Part, Option<f64>)> {
         match self {
             Self::Fault(applies, read) => {
                 let faults = cell.faults.iter().enumerate().filter(|(_, it)| applies(it));
-                faults
-                    .map(|(at, it)| (Part::Fault(at), it.at_ns.and(read(it, extras.outages[at], cell))))
-                    .collect()
+                faults.map(|(at, it)| (Part::Fault(at), it.at_ns.and(read(it, cell)))).collect()
             }
             Self::Site(read) => {
-                extras.by_site.iter().map(|it| (Part::Site(it.site.clone()), real(read(it)))).collect()
+                cell.by_site.iter().map(|it| (Part::Site(it.site.clone()), real(read(it)))).collect()
             }
-            Self::Loss(read) => Vec::from_iter(extras.by_site.iter().flat_map(|site| {
+            Self::Loss(read) => Vec::from_iter(cell.by_site.iter().flat_map(|site| {
                 let survived = site.losses.iter().enumerate().filter(|(_, it)| !it.is_lost);
                 survived.map(move |(at, it)| (Part::Loss(site.site.clone(), at), real(read(it))))
             })),
             Self::Replica(read) => {
-                let replicas = extras.prediction.iter().flat_map(|it| &it.replicas).enumerate();
+                let replicas = cell.prediction.iter().flat_map(|it| &it.replicas).enumerate();
                 replicas.map(|(id, it)| (Part::Replica(id), Some(read(it)))).collect()
             }
-            Self::Counter(read) => Vec::from_iter(cell.own_counters().filter_map(|(name, count)| {
+            Self::Counter(read) => Vec::from_iter(cell.counters.iter().filter_map(|(name, count)| {
                 Some((Part::Counter(name.clone()), Some(read(cell, name, *count as f64)?)))
             })),
             _ => Vec::new(),
@@ -109,11 +106,11 @@ impl Source {
     }
 
     pub(super) fn quantiles(self, round: &Round<'_>) -> Option<Quantiles> {
-        let Round { cell, extras, .. } = round;
+        let Round { cell, .. } = round;
         match self {
             Self::Quantile(read, _) => Some(read(round)),
             Self::Latency(times, _) => {
-                Some([cell.response_ns, extras.read_ns, extras.write_ns, cell.visible_ns][times as usize])
+                Some([cell.response_ns, cell.read_ns, cell.write_ns, cell.visible_ns][times as usize])
             }
             _ => None,
         }

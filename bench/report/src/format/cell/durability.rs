@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// Stands in files and tables for a class that is not known.
+pub(super) const UNKNOWN: &str = "unknown";
+
 /// What a write survives once it is acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -12,7 +15,6 @@ pub enum Durability {
     /// The end of the process: the kernel has the write.
     Buffered,
     /// Nothing: the write is only in the memory of the process.
-    #[serde(alias = "unknown")]
     Memory,
 }
 
@@ -26,6 +28,29 @@ impl Durability {
             Self::Fdatasync => "fdatasync",
             Self::Buffered => "buffered",
             Self::Memory => "memory",
+        }
+    }
+}
+
+/// The JSON form of a class that may be unknown.
+pub(super) mod or_unknown {
+    use serde::{Deserialize, Deserializer, Serializer, de::IntoDeserializer};
+
+    use super::{Durability, UNKNOWN};
+
+    pub(in crate::format) fn serialize<S: Serializer>(
+        class: &Option<Durability>,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        to.serialize_str(class.map_or(UNKNOWN, Durability::name))
+    }
+
+    pub(in crate::format) fn deserialize<'de, D: Deserializer<'de>>(
+        from: D,
+    ) -> Result<Option<Durability>, D::Error> {
+        match String::deserialize(from)?.as_str() {
+            UNKNOWN => Ok(None),
+            name => Durability::deserialize(name.into_deserializer()).map(Some),
         }
     }
 }

@@ -55,3 +55,16 @@ pub struct Convergence {
     /// Share of the writes that were overwritten at a replica that had never held them, 0 to 1; for gossip only.
     pub overwritten: Option<f64>,
 }
+
+/// What the members of a product report about the window. Each figure is the highest of any member.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the metrics state the meanings")]
+pub struct Server {
+    pub sync_mean_ns: Option<u64>,
+    pub sync_p99_ns: Option<u64>,
+    pub syncing_ns: Option<u64>,
+    pub commit_mean_ns: Option<u64>,
+    pub commit_p99_ns: Option<u64>,
+    pub cpu_ns: Option<u64>,
+    pub leader_changes: Option<u64>,
+}

@@ -1,4 +1,4 @@
-//! The metrics of the [extras](crate::format::extras).
+//! The metrics from format 7 on.
 
 use super::{Count, Metric, Nanoseconds, Number, PerSecond, QUANTILES, Share, Text, derived, stored};
 
@@ -13,9 +13,9 @@ const SERVER_CPU: Metric = stored("server_cpu_ns", Nanoseconds, "CPU time of a m
 pub(crate) const LEADER_CHANGES: Metric = stored("server_leader_changes", Count, "changes of the leader that a member saw").at(&["server", "leader_changes"]).shown("leader\nchanges");
 const PREDICTED: Metric = stored("predicted", Text, "`true` if the row was predicted in virtual time; like the following, absent if it was measured");
 const CLUSTER: Metric = stored("cluster", Text, "the name of the described cluster");
-pub(crate) const BOTTLENECK: Metric = stored("bottleneck", Text, "what limits a predicted row, or else its busiest resource; in files a JSON object with `resource`, `replica`, `share`, `is_saturated` and `sentence`").shown("bottleneck");
-const USE: Metric = stored("use", Text, "a JSON array with an object for each replica: `leads`, and the shares `loop`, `journal`, `cores`, `disk`, `syncing` and `link`");
-const BY_SITE: Metric = stored("by_site", Text, "a JSON array with an object for each site of clients: `site`, `mean_ns`, the quantiles `response_ns`, `read_ns` and `write_ns`, `expected_read_ns`, `expected_write_ns`, and `losses` with `lost_site`, `is_lost`, `leader_site`, `unavailable_ns` and `after_ns`");
+pub(crate) const BOTTLENECK: Metric = stored("bottleneck", Text, "what limits a predicted row, or else its busiest resource; in files a JSON object with `resource`, `replica`, `share`, `is_saturated` and `sentence`").shown("bottleneck").json();
+const USE: Metric = stored("use", Text, "a JSON array with an object for each replica: `leads`, and the shares `loop`, `journal`, `cores`, `disk`, `syncing` and `link`").json();
+const BY_SITE: Metric = stored("by_site", Text, "a JSON array with an object for each site of clients: `site`, `mean_ns`, the quantiles `response_ns`, `read_ns` and `write_ns`, `expected_read_ns`, `expected_write_ns`, and `losses` with `lost_site`, `is_lost`, `leader_site`, `unavailable_ns` and `after_ns`").json();
 pub(crate) const OUTSTANDING: Metric = stored("outstanding", Count, "the outstanding requests that the load `saturate` has found").shown("out-\nstanding");
 pub(crate) const TURNS_KEPT: Metric = stored("turns_kept", Count, "turns from which the metrics of a row come; absent if its window was continuous").at(&["in_turns", "kept"]);
 pub(crate) const TURNS_REPLACED: Metric = stored("turns_replaced", Count, "turns whose cycles were disturbed and measured again").at(&["in_turns", "replaced"]);
@@ -27,7 +27,7 @@ pub(crate) const BUSIEST_MACHINE: Metric = stored("busiest_machine_share", Numbe
 pub(crate) const BUSIEST_JOURNAL: Metric = stored("busiest_journal_share", Number, "the part of the window in which the busiest journal wrote and synced").at(&["busiest", "journal"]);
 pub(crate) const BUSIEST_LINK: Metric = stored("busiest_link_share", Number, "the messages of the busiest replica in its busier direction, as a part of the bandwidth that TCP reached before the run; only with `--hosts`, in a run with several groups").at(&["busiest", "link"]);
 pub(crate) const BUSIEST_SENDER: Metric = stored("busiest_sent_bytes_per_s", PerSecond, "bytes of the messages that the busiest replica sent, in all its groups").at(&["busiest", "sent_bytes_per_s"]).shown("sent\nbytes/s");
-pub(crate) const GROUP_LEADERS: Metric = stored("group_leaders", Text, "a JSON array with the replica that leads each group at the end, or `null`; empty with one group. Tables show how many groups each replica leads").shown("groups led\nat the end");
+pub(crate) const GROUP_LEADERS: Metric = stored("group_leaders", Text, "a JSON array with the replica that leads each group at the end, or `null`; empty with one group. Tables show how many groups each replica leads").shown("groups led\nat the end").json();
 pub(crate) const CONGESTED: Metric = stored("congested_share", Share, "the part of the window in which a connection had a full congestion window, of the replica or load generator with the highest; only of load generators if a replica was killed or the voters changed, and empty for products and programs").shown("congestion\nwindow full");
 const PROBED_STOLEN: Metric = stored("probed_stolen_share", Share, "CPU steal during a fixed probe after the window, on the worst host; empty unless `stolen_share` would otherwise mark the row");
 

@@ -18,6 +18,8 @@ pub struct Metric {
     pub heading: &'static str,
     /// Whether its values are whole numbers.
     pub(crate) is_whole: bool,
+    /// Whether its field in `cells.csv` is a list or an object in JSON.
+    pub(crate) is_json: bool,
     /// Its place in the JSON form of a cell; empty if that is the field `id`.
     path: Names,
     /// The fields below that place, each of which has a column; empty if it is one value.
@@ -73,7 +75,7 @@ impl Unit {
 /// A metric that a cell has in its field `id`.
 pub(super) const fn stored(id: &'static str, unit: Unit, meaning: &'static str) -> Metric {
     let is_whole = matches!(unit, Unit::Count | Unit::Bytes | Unit::Nanoseconds | Unit::Milliseconds);
-    Metric { id, unit, meaning, heading: "", is_whole, path: &[], parts: &[], part: None }
+    Metric { id, unit, meaning, heading: "", is_whole, is_json: false, path: &[], parts: &[], part: None }
 }
 
 /// A metric that a table computes.
@@ -100,6 +102,11 @@ impl Metric {
     /// With values that need not be whole.
     pub(super) const fn fractional(self) -> Self {
         Self { is_whole: false, ..self }
+    }
+
+    /// With values that are lists or objects.
+    pub(super) const fn json(self) -> Self {
+        Self { is_json: true, ..self }
     }
 
     /// With a heading.

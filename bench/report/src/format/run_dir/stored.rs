@@ -11,7 +11,7 @@ use crate::format::{
     columns::{read_cells, resaved},
     faults::attach,
     manifest::{FORMAT, Summary},
-    turn,
+    turns,
 };
 
 /// Reads the run in a folder, finished or not. `path` may also be a file of that folder, or a table of cells without a folder.
@@ -71,9 +71,9 @@ pub fn of_contents(dir: &Path, read: &dyn Fn(&str) -> std::io::Result<Vec<u8>>) 
     }
     // Without this file, ratios are those of whole rows.
     if manifest.files.contains_key(TURNS_FILE) && read(TURNS_FILE).is_ok() {
-        turn::attach(
+        turns::attach(
             &mut cells,
-            &turn::read(&unchanged(TURNS_FILE)?).map_err(csv_error(&dir.join(TURNS_FILE)))?,
+            &turns::read(&unchanged(TURNS_FILE)?).map_err(csv_error(&dir.join(TURNS_FILE)))?,
         );
     }
     Ok(Run { dir: dir.to_owned(), manifest, cells })

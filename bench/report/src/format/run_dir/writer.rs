@@ -20,7 +20,7 @@ use super::{
 use crate::format::{
     columns::CellsWriter,
     course::Course,
-    extras::Extras,
+    fault_effect::Outage,
     faults::FaultRow,
     hlog::HlogWriter,
     manifest::{Summary, to_sorted_json},
@@ -28,7 +28,7 @@ use crate::format::{
     network::{Hardware, NETWORK_FILE, Network},
     operations::Sample,
     origin::Origin,
-    turn, utc,
+    turns, utc,
 };
 use crate::{Cell, Health, LatencyRecord, Manifest, Slice, Status};
 
@@ -139,11 +139,11 @@ impl RunWriter {
     /// Appends one row, its histograms and the effects of its faults, and flushes them to the kernel.
     pub fn append(&mut self, cell: &Cell, latencies: &[LatencyRecord]) -> Result<(), RunError> {
         // The turns come first, so that a killed run has no row with only some of them.
-        append_rows(&self.partial.join(TURNS_FILE), turn::lines(cell))?;
+        append_rows(&self.partial.join(TURNS_FILE), turns::lines(cell))?;
         self.cells.write(cell).map_err(columns(&self.partial))?;
         latencies.iter().try_for_each(|record| self.hlog.write(record)).map_err(hlog(&self.partial))?;
         // The columns of a prediction are older than those of an outage, and keep their places.
-        let faults = FaultRow::of(cell).into_iter().zip(Extras::without_turns(cell).outages);
+        let faults = FaultRow::of(cell).into_iter().zip(cell.faults.iter().map(Outage::of));
         let lines = faults.map(|(row, outage)| (row, self.label.as_slice(), outage));
         append_rows(&self.partial.join(FAULTS_FILE), lines)?;
         self.rows.push(cell.clone());

@@ -34,7 +34,7 @@ fn problem(cell: &Cell, turns: &[Turn]) -> Option<&'static str> {
         (per_s * totals.length_ns as f64 / 1e9 - operations).abs() <= (ROUNDING * operations).max(0.5)
     });
     let checks = [
-        (totals == cell.in_turns(), "has turns whose number or length is not that in cells.csv"),
+        (totals == cell.in_turns, "has turns whose number or length is not that in cells.csv"),
         (adds_up, "has turns that do not add up to its throughput"),
         (
             turns.is_sorted_by(|a, b| a.cycle < b.cycle) && turns.iter().all(|it| it.cycle > 0),

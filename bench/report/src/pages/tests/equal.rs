@@ -39,10 +39,8 @@ fn round(round: u32, scale: u64) -> Cell {
     let losses = vec![SiteLoss { unavailable_ns: ns(37_000), after_ns: times(530), ..SiteLoss::default() }];
     let by_site = vec![AtSite { site: "oslo".into(), read_ns, write_ns, losses, ..AtSite::default() }];
     let server = Some(Server { sync_mean_ns: ns(590), leader_changes: Some(scale), ..Server::default() });
-    let outages = vec![Outage::new(None, ns(6_100))];
-    Extras { read_ns, write_ns, by_site, server, outages, prediction: None, ..Extras::default() }
-        .store(&mut cell);
-    cell
+    cell.faults[0].client_ns = ns(6_100);
+    Cell { read_ns, write_ns, by_site, server, ..cell }
 }
 
 /// Each heading with its value, of all tables. A table has one row, `distance` lines below its headings.

@@ -28,8 +28,8 @@ fn in_turns(mut cell: Cell, cycles: Range<u32>, per_s: impl Fn(u32) -> f64) -> C
     let turns = Vec::from_iter(cycles.map(turn));
     let kept = turns.iter().filter(|it| !it.is_replaced).map(|it| it.operations as f64);
     cell.throughput_per_s = Some(5.0 * kept.clone().sum::<f64>() / kept.count() as f64);
-    Extras { turns, outstanding: cell.is_closed_loop().then_some(per_s(1) as u32), ..Extras::default() }
-        .store(&mut cell);
+    cell.set_turns(turns);
+    cell.outstanding = cell.is_closed_loop().then_some(per_s(1) as u32);
     cell
 }
 
@@ -55,7 +55,7 @@ fn turns_are_read_back_from_the_folder_and_from_json_and_must_agree_with_their_r
 
     let (table, file) = (results.path().join("saved.csv"), run.dir.join("turns.csv"));
     fs::write(&table, fs::read_to_string(run.dir.join("cells.csv")).unwrap().replace(',', ";")).unwrap();
-    assert_eq!(Extras::of(&read_any(&table).unwrap().cells[0]), Extras { turns: vec![], ..Extras::of(&row) });
+    assert_eq!(read_any(&table).unwrap().cells[0], Cell { turns: vec![], ..row });
     let text = fs::read_to_string(&file).unwrap();
     for (from, to, problem) in [
         (",103,", ",103,1", "do not add up"),
@@ -164,7 +164,10 @@ fn three_rounds_in_turns_decide_a_comparison_unless_something_else_needs_a_test(
     };
     let (before, mut failing, mut undivided) = (run(3, 9e4, 6e4), run(3, 9e4, 6e4), run(3, 9e4, 4e4));
     failing.cells[1].errors = 500;
-    undivided.cells.iter_mut().for_each(|it| Extras::default().store(it));
+    for cell in &mut undivided.cells {
+        cell.set_turns(Vec::new());
+        cell.outstanding = None;
+    }
     assert_has(
         &text(&compare(&before, &undivided).unwrap(), None, false),
         &["continuous windows instead of turns"],

@@ -40,11 +40,8 @@ pub(super) fn layout(cells: &[Cell], form: Form) -> Option<Layout> {
     let needs_places = BTreeSet::from_iter(kinds).len() < faults.len();
     let name = |it: &Fault<'_>| {
         let first = it.line.first;
-        let own = if needs_places {
-            first.place().without(place::LOAD).without(SCHEDULE)
-        } else {
-            Place::default()
-        };
+        let own =
+            if needs_places { first.place.without(place::LOAD).without(SCHEDULE) } else { Place::default() };
         Name::new(&first.system, Doubt::beside_verdict(it.line.validity), &own, &first.load)
     };
     let rows = names::without_shared(faults.iter().map(|it| (name(it), it)).collect());

@@ -2,7 +2,6 @@
 
 use crate::Cell;
 use crate::analysis::{objective::Objective, sites::Sited};
-use crate::format::extras::Extras;
 use crate::tables::{layout::Layout, lost_sites, sites};
 
 /// A row for each site of the leader and each lost site makes hundreds.
@@ -11,7 +10,7 @@ const ROWS_MAX: usize = 20;
 /// `None` unless all rows have a fixed load from clients at several sites, and either all lose sites or none has a fault.
 pub(super) fn layout(cells: &[Cell]) -> Option<Layout> {
     let suits = |cell: &Cell| {
-        let sites = Extras::of(cell).by_site;
+        let sites = &cell.by_site;
         let are_losses = sites.len() > 1 && sites[0].losses.len() == cell.faults.len();
         are_losses && cell.faults.is_empty() == cells[0].faults.is_empty() && Objective::of(cell).is_none()
     };

@@ -1,7 +1,7 @@
 //! Wrong systems and empty measurements that must not pass. A healthy row stands beside each, so that something is always tested.
 
 use super::*;
-use crate::internal::{AtSite, Extras};
+use crate::internal::AtSite;
 use crate::testing::{fault, own_figures};
 use crate::{FaultEffect, Validity};
 
@@ -18,12 +18,12 @@ fn with_faults(speed: f64, edit: fn(&mut Cell)) -> Run {
             ..fault()
         };
         let mut cell = Cell {
-            cell: "faults".into(),
             fault_schedule: Some("kill-leader@400ms,partition@2s".into()),
             faults: vec![fault(), short],
             verdict: Verdict::Converged,
             ..cell_of("gossip", round, 100.0 * speed)
-        };
+        }
+        .named("faults");
         cell.visible_ns.p50 = Some(11 * MS);
         edit(&mut cell);
         cell
@@ -149,8 +149,7 @@ fn the_worst_site_hides_no_other() {
             mean_ns: Some(ms * MS),
             ..AtSite::default()
         };
-        Extras { by_site: [("oslo", near_ms), ("lima", 300)].map(site).into(), ..Extras::default() }
-            .store(cell);
+        cell.by_site = [("oslo", near_ms), ("lima", 300)].map(site).into();
     }
     let (before, after) = (with_faults(1.0, |it| sites(it, 5)), with_faults(1.0, |it| sites(it, 200)));
     check_runs(&before, &after, Conclusion::Worse, "site mean.oslo of gossip");

@@ -1,17 +1,30 @@
-//! Completes the faults of runs before format 12 from their slices.
+//! Corrects and completes the faults of runs before format 12 from their slices.
 //!
 //! Those runs do not say which times were cut off, and one empty slice made them miss a recovery. Their files
 //! stay as they are. The slices lack the promptness of answers, so at a low rate a recovery can stay missed.
 
-use super::extras::Extras;
-use super::outage::Outage;
-use super::recovery::Recovery;
+use crate::format::{faults::milliseconds, recovery::Recovery};
 use crate::{Cell, FaultEffect, OUTAGE, OVERLOAD_KIND, Slice};
 
-/// The first format that needs none of this.
-pub(super) const COMPLETE_FORMAT: u32 = 12;
-
 const MS: u64 = 1_000_000;
+
+/// Corrects the overloads of a cell of format 1, whose backlog kept the failed operations for ever. The files lack the backlog, but at
+/// one rate it is proportional to the response time (Little's law). So it ends with the first slice after the overload whose median
+/// is at most twice the largest one before.
+pub(super) fn correct_backlogs(cell: &mut Cell, slices: &[Slice]) {
+    let is_affected = |fault: &&mut FaultEffect| fault.kind == OVERLOAD_KIND && fault.failed > 0;
+    for fault in cell.faults.iter_mut().filter(is_affected) {
+        let (Some(at_ns), Some(until_ns), None) = (fault.at_ns, fault.until_ns, fault.recovered_ns) else {
+            continue;
+        };
+        let before = slices.iter().filter(|it| it.at_ms + it.length_ms.cast_signed() <= milliseconds(at_ns));
+        let Some(usual_ns) = before.filter_map(|slice| slice.response_p50_ns).max() else { continue };
+        let mut after = slices.iter().filter(|slice| slice.at_ms >= milliseconds(until_ns));
+        let drained = after.find(|slice| slice.response_p50_ns.is_some_and(|ns| ns <= 2 * usual_ns));
+        fault.recovered_ns =
+            drained.map(|slice| (slice.at_ms.unsigned_abs() * 1_000_000).saturating_sub(at_ns));
+    }
+}
 
 /// Whether a planned fault of the cell has no time of recovery.
 pub(super) fn is_incomplete(cell: &Cell) -> bool {
@@ -29,26 +42,25 @@ pub(super) fn complete(cell: &mut Cell, slices: &[Slice]) {
     let before = &slices[..whole_before(slices, first_ns)];
     let usual = before.iter().map(|slice| slice.operations as f64).sum::<f64>() / before.len().max(1) as f64;
     // With a lost site, the effects were those on the other sites, whose slices are not stored.
-    let mut extras = Extras::of(cell);
-    if usual == 0.0 || extras.by_site.iter().any(|site| !site.losses.is_empty()) {
+
+    if usual == 0.0 || cell.by_site.iter().any(|site| !site.losses.is_empty()) {
         return;
     }
     let window_ns = cell.measure_ms.saturating_mul(MS);
-    for (fault, outage) in cell.faults.iter_mut().zip(&mut extras.outages) {
+    for fault in &mut cell.faults {
         let Some(at_ns) = fault.at_ns.filter(|_| lacks_recovery(fault)) else { continue };
         let next_ns = strikes_ns.iter().copied().filter(|other_ns| *other_ns > at_ns).min();
         // Whether such a fault has ended the span depends on the plan.
         let may_overlap = next_ns.is_some_and(|next_ns| fault.until_ns.is_none_or(|ns| next_ns < ns));
         if !may_overlap {
             let span = whole_before(slices, at_ns)..whole_before(slices, next_ns.unwrap_or(window_ns));
-            complete_fault(fault, outage, slices.get(span).unwrap_or_default(), usual);
+            complete_fault(fault, slices.get(span).unwrap_or_default(), usual);
         }
     }
-    extras.store(cell);
 }
 
 /// `span` has the slices from the strike to the next one, and `usual` is the mean of those before all faults.
-fn complete_fault(fault: &mut FaultEffect, outage: &mut Outage, span: &[Slice], usual: f64) {
+fn complete_fault(fault: &mut FaultEffect, span: &[Slice], usual: f64) {
     let (Some(first), Some(at_ns)) = (span.first(), fault.at_ns) else { return };
     let slice_ns = first.length_ms.saturating_mul(MS);
     let since_strike = |slice: usize| {
@@ -57,10 +69,10 @@ fn complete_fault(fault: &mut FaultEffect, outage: &mut Outage, span: &[Slice], 
     match Recovery::of(&Vec::from_iter(span.iter().map(|slice| slice.operations as f64 / usual))) {
         Recovery::At(slice) => fault.recovered_ns = Some(since_strike(slice)),
         Recovery::NotBefore(slice) => {
-            outage.recovered_min_ns = Some(since_strike(slice));
+            fault.recovered_min_ns = Some(since_strike(slice));
             // The last silence may reach into a slice on either side of the empty ones.
             let empty = span.iter().rev().take_while(|slice| slice.operations == 0).count() as u64;
-            outage.is_cut_off = empty > 0 && fault.unavailable_ns < Some(slice_ns.saturating_mul(empty + 2));
+            fault.is_cut_off = empty > 0 && fault.unavailable_ns < Some(slice_ns.saturating_mul(empty + 2));
         }
     }
 }
@@ -78,6 +90,7 @@ fn start_ns(slice: &Slice) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::format::faults::tests::slices;
     use crate::testing::{cell, fault, fault_run};
 
     /// The recovery, its lower bound and whether the silence was cut off, for a strike at 200 ms.
@@ -93,8 +106,8 @@ mod tests {
         let faults = vec![first, FaultEffect { at_ns: Some(next_ms * MS), ..fault() }];
         let mut cell = Cell { faults, measure_ms: 2_000, ..cell() };
         complete(&mut cell, &Vec::from_iter((0..).zip(operations).map(slice)));
-        let (outage, ms) = (Extras::of(&cell).outages[0], |ns: Option<u64>| ns.map(|ns| ns / MS));
-        (ms(cell.faults[0].recovered_ns), ms(outage.recovered_min_ns), outage.is_cut_off)
+        let (fault, ms) = (&cell.faults[0], |ns: Option<u64>| ns.map(|ns| ns / MS));
+        (ms(fault.recovered_ns), ms(fault.recovered_min_ns), fault.is_cut_off)
     }
 
     #[test]
@@ -106,6 +119,18 @@ mod tests {
     fn times_that_the_next_fault_has_cut_off_get_lower_bounds() {
         assert_eq!(completed(&[9, 9, 1, 0, 0, 0, 9, 9, 9], 398, 600), (None, Some(400), true));
         assert_eq!(completed(&[9, 9, 0, 0, 0, 36, 9, 9, 9], 300, 600), (None, Some(300), false));
+    }
+
+    #[test]
+    fn an_overload_of_format_1_with_failed_operations_ends_when_the_latency_is_usual() {
+        let drained = |last_ms| {
+            let (kind, at_ns, until_ns) = (OVERLOAD_KIND.into(), Some(100_000_000), Some(200_000_000));
+            let overload = FaultEffect { kind, at_ns, until_ns, recovered_ns: None, failed: 9, ..fault() };
+            let mut cell = Cell { faults: vec![overload], ..cell() };
+            correct_backlogs(&mut cell, &slices(&[(5, 0), (900, 9), (300, 0), (last_ms, 0)]));
+            cell.faults[0].recovered_ns
+        };
+        assert_eq!([drained(10), drained(11)], [Some(200_000_000), None]);
     }
 
     #[test]
