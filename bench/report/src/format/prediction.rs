@@ -101,7 +101,8 @@ pub struct Bottleneck {
 
 impl Prediction {
     /// With shares of four decimals. One that is not finite becomes 0.
-    pub(super) fn rounded(mut self) -> Self {
+    #[must_use]
+    pub fn rounded(mut self) -> Self {
         let shares = self.replicas.iter_mut().flat_map(|it| {
             [&mut it.main_loop, &mut it.journal, &mut it.cores, &mut it.disk, &mut it.syncing, &mut it.link]
         });
@@ -111,17 +112,38 @@ impl Prediction {
         }
         self
     }
+}
 
-    /// The resource that limits the row, in words: `the leader's link`.
-    pub(crate) fn limit(&self) -> Option<String> {
-        let Bottleneck { resource, replica, is_saturated, .. } = self.bottleneck.as_ref()?;
-        let owner = match replica.map(usize::from) {
-            Some(id) if self.replicas.get(id).is_some_and(|it| it.leads) => "the leader's".to_owned(),
-            Some(id) => format!("replica {id}'s"),
-            None => "the".to_owned(),
-        };
-        let name = ["loop", "journal", "processor", "disk", "syncs", "link", "clients", "distance"]
-            [*resource as usize];
-        Some(format!("{}{owner} {name}", if *is_saturated { "" } else { "busiest: " }))
+/// The keys of a prediction among those of its row. A measured row has none.
+pub(super) mod json {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
+
+    use super::Prediction;
+
+    #[derive(Serialize, Deserialize)]
+    struct Keys<P> {
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        predicted: bool,
+        #[serde(flatten)]
+        prediction: Option<P>,
+    }
+
+    pub(in crate::format) fn serialize<S: Serializer>(
+        prediction: &Option<Prediction>,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        Keys { predicted: prediction.is_some(), prediction: prediction.as_ref() }.serialize(to)
+    }
+
+    pub(in crate::format) fn deserialize<'de, D: Deserializer<'de>>(
+        from: D,
+    ) -> Result<Option<Prediction>, D::Error> {
+        match Keys::deserialize(from)? {
+            Keys { predicted: false, .. } => Ok(None),
+            Keys { prediction: None, .. } => {
+                Err(Error::custom("a predicted row needs a valid cluster, use and bottleneck"))
+            }
+            Keys { prediction, .. } => Ok(prediction),
+        }
     }
 }

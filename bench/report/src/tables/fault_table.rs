@@ -51,7 +51,6 @@ pub(crate) fn table(cells: &[Cell], extent: Extent) -> Option<MetricTable> {
 
 fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {
     let any = |is: fn(&FaultEffect) -> bool| faults.iter().flat_map(|it| &it.repeats).any(|it| is(it));
-    let mut outages = faults.iter().flat_map(|it| &it.line.rounds).flat_map(|it| &it.extras.outages);
     let shows_bound = |it: &Fault<'_>| {
         let times = Quantity::listed().map(|time| time.at(Part::Fault(it.place)));
         let mut bounded = times.filter_map(|time| time.bounded(&it.line.rounds));
@@ -66,7 +65,7 @@ fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {
         (!has_groups, "unavailable: longest time without a response"),
         (has_groups, "unavailable: longest time without a response from the worst group"),
         (
-            is_whole && outages.any(|it| it.client_ns.is_some()),
+            is_whole && any(|it| it.client_ns.is_some()),
             "clients' part: until a request reached a replica that could serve it",
         ),
         (true, "below half, recovered: against the throughput before the first fault"),
@@ -159,9 +158,8 @@ fn replica(fault: &FaultEffect) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::internal::{Extras, Outage};
     use crate::metrics::MEANWHILE;
-    use crate::tables::{latex, markdown};
+    use crate::tables::{figures, latex, markdown};
     use crate::testing::{assert_golden, cell, fault, fault_run};
 
     #[test]
@@ -181,8 +179,8 @@ mod tests {
         let (mut cells, _) = fault_run();
         assert_ne!(Layout::of(&cells).headings.last().unwrap(), "failed");
         (cells[0].errors, cells[0].unknown, cells[0].faults[0].failed) = (100, 20, 120);
-        for table in [Layout::of(&cells), layout(&cells).unwrap()] {
-            for table in [table.brief(), table] {
+        for extent in [Extent::Whole, Extent::Brief] {
+            for table in [figures::all(&cells, extent).layout, table(&cells, extent).unwrap().layout] {
                 assert_eq!(
                     (&table.headings.last().unwrap()[..], table.row(0).pop()),
                     ("failed", Some("120"))
@@ -249,24 +247,33 @@ mod tests {
     fn tables_without_ranges_count_the_rounds_without_a_recovery() {
         let cells = [Some(7), None, Some(19)]
             .map(|recovered_ns| Cell { faults: vec![FaultEffect { recovered_ns, ..fault() }], ..cell() });
-        let whole = layout(&cells).unwrap();
-        for text in [markdown::table(&whole.brief()), latex::table(&whole)] {
+        let (whole, brief) = (layout(&cells).unwrap(), table(&cells, Extent::Brief).unwrap().layout);
+        for text in [markdown::table(&brief), latex::table(&whole)] {
             assert!(text.contains("ns (not 1/3)"), "{text}");
         }
     }
 
     /// The table of rounds with outages of so many seconds, each of which may have been cut off.
     fn of_outages(rounds: &[(u64, bool)]) -> Layout {
+        with_extent(rounds, Extent::Whole)
+    }
+
+    fn with_extent(rounds: &[(u64, bool)], extent: Extent) -> Layout {
         let round = |&(seconds, is_cut_off): &(u64, bool)| {
             let ns = Some(seconds * 1_000_000_000);
             let (recovered_ns, recovered_min_ns) = if is_cut_off { (None, ns) } else { (ns, None) };
-            let faults = vec![FaultEffect { unavailable_ns: ns, degraded_ns: ns, recovered_ns, ..fault() }];
-            let outage = Outage { is_cut_off, recovered_min_ns, retries: Some(seconds), ..Outage::default() };
-            let mut cell = Cell { faults, ..cell() };
-            Extras { outages: vec![outage], ..Extras::default() }.store(&mut cell);
-            cell
+            let effect = FaultEffect {
+                unavailable_ns: ns,
+                degraded_ns: ns,
+                recovered_ns,
+                is_cut_off,
+                recovered_min_ns,
+                retries: Some(seconds),
+                ..fault()
+            };
+            Cell { faults: vec![effect], ..cell() }
         };
-        layout(&Vec::from_iter(rounds.iter().map(round))).unwrap()
+        table(&Vec::from_iter(rounds.iter().map(round)), extent).unwrap().layout
     }
 
     #[test]
@@ -289,8 +296,8 @@ mod tests {
 
     #[test]
     fn retries_are_shown_even_in_brief_tables() {
-        let whole = of_outages(&[(1, false), (5, false), (2, false)]);
-        for table in [whole.brief(), whole] {
+        for extent in [Extent::Brief, Extent::Whole] {
+            let table = with_extent(&[(1, false), (5, false), (2, false)], extent);
             assert_eq!(
                 (&table.headings.last().unwrap()[..], table.row(0).pop()),
                 ("client\nretries", Some("2"))
