@@ -54,6 +54,7 @@ fn conditions_that_invite_a_collapse_keep_every_law() {
         ("raft", 18, "a deep queue, with slow cores"),
         ("multi-paxos", 29, "a follower that returns"),
         ("dynamo", 289, "many hints"),
+        ("dynamo", 400_128, "a hot key that refuses most writes"),
         ("epaxos", 300_094, "a slow disk, and a hot key that makes all clients move"),
         ("unreplicated", 42, "a request that takes longer than the timeout"),
     ];

@@ -39,13 +39,17 @@ pub(super) fn byte_growth(point: &Point, from: u32, to: u32) -> f64 {
 
 /// How many times the cost of one accepted operation may grow. It includes the writes that are refused meanwhile, each with one
 /// value. An operation costs `overhead_bytes` apart from its values.
+///
+/// An accepted operation moves between one value and all siblings. The growth is monotone in that number, so it is highest at one end.
 pub(super) fn accepted_growth(point: &Point, overhead_bytes: u32, from: u32, to: u32) -> f64 {
     let (overhead, value) = (f64::from(overhead_bytes), f64::from(point.values.mean()));
-    let cost = |outstanding| {
+    let cost = |outstanding, values: f64| {
         let refused = 1.0 / accepted_share(point, outstanding) - 1.0;
-        overhead + value * count(point, outstanding) + refused * (overhead + value)
+        overhead + value * values + refused * (overhead + value)
     };
-    (cost(to) / cost(from)).max(1.0)
+    let with_all = cost(to, count(point, to)) / cost(from, count(point, from));
+    let with_one = cost(to, 1.0) / cost(from, 1.0);
+    with_all.max(with_one).max(1.0)
 }
 
 /// A key accepts as many of its concurrent writes as one coordinator may keep.
