@@ -170,9 +170,10 @@ impl Jolteon {
         self.mempool.contains(digest) || self.intake.vouches.of(digest).len() >= self.quorum.weak()
     }
 
-    /// Whether a wary leader still has 2f + 1 vouches for a confirmed request: see `mempool`.
+    /// Whether a wary leader has 2f + 1 vouches for a confirmed request that last until its peers vote: see `mempool`.
     pub(crate) fn has_vouches_left(&self, request: &ClientRequest) -> bool {
-        !self.intake.is_wary() || self.intake.vouches.of(request.digest()).len() >= self.quorum.certificate()
+        !self.intake.is_wary()
+            || self.intake.vouches.lasting(request.digest()).len() >= self.quorum.certificate()
     }
 
     pub(crate) fn on_vouch(&mut self, now: Time, from: NodeId, requests: &[Digest]) {

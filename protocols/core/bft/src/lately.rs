@@ -56,6 +56,12 @@ impl<S: BuildHasher> Lately<S> {
         self.added_at.contains_key(digest)
     }
 
+    /// Whether it also lies in the newer half of the table, so that many more requests must follow before it is displaced.
+    fn will_remember(&self, digest: &Digest) -> bool {
+        let middle = self.order.len().saturating_sub(REQUESTS_MAX.get() / 2);
+        self.added_at.get(digest).is_some_and(|at| *at >= self.order[middle].0)
+    }
+
     /// Whether the request was added less than `memory` ago.
     pub fn contains(&mut self, now: Time, digest: &Digest, memory: Duration) -> bool {
         while let Some((at, requests)) = self.entries.pop_front() {
@@ -82,6 +88,11 @@ impl Opinions {
         self.0.iter().filter(|(_, copies)| copies.remembers(copy)).map(|(peer, _)| *peer).collect()
     }
 
+    /// Those of them whose opinion is in the newer half of their table.
+    pub fn lasting(&self, copy: &Digest) -> NodeSet {
+        self.0.iter().filter(|(_, copies)| copies.will_remember(copy)).map(|(peer, _)| *peer).collect()
+    }
+
     /// The peers that have stated it less than `memory` ago.
     pub fn within(&mut self, now: Time, copy: &Digest, memory: Duration) -> NodeSet {
         self.0
@@ -93,5 +104,31 @@ impl Opinions {
     /// Whether no peer has stated an opinion yet.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lasting_opinion_outlives_half_a_table_of_later_ones() {
+        let (mut opinions, peer, half) = (Opinions::default(), NodeId(1), REQUESTS_MAX.get() / 2);
+        let digest = |number: usize| {
+            let mut bytes = [0; 32];
+            bytes[..4].copy_from_slice(&(number as u32).to_le_bytes());
+            Digest(bytes)
+        };
+        let add = |opinions: &mut Opinions, numbers: std::ops::Range<usize>| {
+            for number in numbers {
+                opinions.add(Time(number as u64), peer, digest(number));
+            }
+        };
+        add(&mut opinions, 0..2 * half);
+        assert!(opinions.of(&digest(half - 1)).contains(peer));
+        assert!(opinions.lasting(&digest(half - 1)).is_empty());
+        assert!(opinions.lasting(&digest(half)).contains(peer));
+        add(&mut opinions, 2 * half..3 * half);
+        assert!(opinions.of(&digest(half)).contains(peer));
     }
 }
