@@ -135,7 +135,7 @@ pub enum Verb {
 
 /// Flags of `run`.
 #[derive(Args, Clone, Debug, Default)]
-#[command(after_help = help::RUN_SHORT, after_long_help = help::RUN_LONG, mut_args(topics::of_run))]
+#[command(after_help = help::RUN_SHORT, after_long_help = help::run_long(), mut_args(topics::of_run))]
 pub struct RunArgs {
     /// A plan from qlab list plans, or the path of a .toml file.
     pub plan: Option<String>,

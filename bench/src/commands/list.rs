@@ -7,11 +7,7 @@ use qlab_report::internal::Quantity;
 use qlab_report::table::wrapped;
 
 use crate::common::{console, exit};
-use crate::plan::{Draft, Plan, System};
-
-/// The pages of the reference whose tables a test generates from the documentation of the code.
-const OPTIONS: &str = include_str!("list/options.md");
-const FAULTS: &str = include_str!("list/faults.md");
+use crate::plan::{Draft, Effect, Kind, Plan, System, SystemOption};
 
 const COLUMNS: usize = 80;
 /// Where a meaning begins. A longer name has a line of its own.
@@ -34,7 +30,8 @@ pub struct ListArgs {
     filter: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, ValueEnum, strum::Display)]
+#[strum(serialize_all = "lowercase")]
 enum Topic {
     Systems,
     Plans,
@@ -57,9 +54,8 @@ pub(crate) fn run(args: &ListArgs) -> anyhow::Result<ExitCode> {
     let (mut items, filter) = (topic.items()?, args.filter.as_deref().unwrap_or_default().to_lowercase());
     items.retain(|item| item.name.contains(&filter));
     if items.is_empty() {
-        let name = topic.name();
         return Ok(exit::usage(format!(
-            "none of the {name} has {filter:?} in its name: see qlab list {name}"
+            "none of the {topic} has {filter:?} in its name: see qlab list {topic}"
         )));
     }
     console::print(&items.iter().map(Item::text).collect::<String>())?;
@@ -71,7 +67,7 @@ fn overview() -> anyhow::Result<String> {
     let mut text = String::new();
     for topic in Topic::value_variants() {
         let items = topic.items()?;
-        text += &format!("qlab list {}: {} {}\n", topic.name(), items.len(), topic.usage());
+        text += &format!("qlab list {topic}: {} {}\n", items.len(), topic.usage());
         if !matches!(topic, Topic::Options | Topic::Metrics) {
             text += &indented(&Vec::from_iter(items.iter().map(|it| &it.name[..])).join(", "), 2);
         }
@@ -80,10 +76,6 @@ fn overview() -> anyhow::Result<String> {
 }
 
 impl Topic {
-    fn name(self) -> String {
-        format!("{self:?}").to_lowercase()
-    }
-
     const fn usage(self) -> &'static str {
         match self {
             Self::Systems => "systems, for --system",
@@ -98,8 +90,8 @@ impl Topic {
         Ok(match self {
             Self::Systems => System::all().map(system).collect(),
             Self::Plans => Plan::names().map(plan).collect::<Result<_, _>>()?,
-            Self::Options => rows(OPTIONS).map(option).collect(),
-            Self::Faults => rows(FAULTS).map(|[name, meaning]| Item { name, meaning }).collect(),
+            Self::Options => System::all().flat_map(System::options).map(option).collect(),
+            Self::Faults => Kind::effects().iter().map(fault).collect(),
             Self::Metrics => Quantity::listed().map(|it| metric(&it)).collect(),
         })
     }
@@ -120,21 +112,32 @@ fn plan(name: &str) -> anyhow::Result<Item> {
     Ok(Item { name: name.to_owned(), meaning: Plan::draft(name).and_then(Draft::finish)?.description })
 }
 
-fn option([name, default, meaning]: [String; 3]) -> Item {
-    Item { name: if default.is_empty() { name } else { format!("{name}={default}") }, meaning }
+fn option(option: SystemOption) -> Item {
+    let SystemOption { mut name, default, mut meaning, values } = option;
+    if let Some(default) = default {
+        name += &format!("={default}");
+    }
+    for (value, its_meaning) in values {
+        meaning += &format!("\n{value}: {its_meaning}");
+    }
+    Item { name, meaning: meaning.replace('`', "") }
+}
+
+fn fault(effect: &Effect) -> Item {
+    Item { name: effect.names.join(", "), meaning: effect.meaning.replace('`', "") }
+}
+
+/// Every fault with a summary of its effect, for `--help`.
+pub(super) fn fault_summaries() -> String {
+    let mut text = String::new();
+    for effect in Kind::effects() {
+        text += &Item { meaning: effect.summary().replace('`', ""), ..fault(&effect) }.text();
+    }
+    text
 }
 
 fn metric(quantity: &Quantity) -> Item {
     Item { name: quantity.typed(), meaning: quantity.metric().meaning.replace('`', "") }
-}
-
-/// The rows of the tables of a page that have `N` columns and begin with a name, without their markup.
-fn rows<const N: usize>(page: &str) -> impl Iterator<Item = [String; N]> {
-    page.lines().filter_map(|line| {
-        let entries = line.strip_prefix("| `")?.strip_suffix(" |")?.split(" | ");
-        let plain = entries.map(|entry| entry.replace('`', "").replace("<br>", "\n").replace("\\|", "|"));
-        Vec::from_iter(plain).try_into().ok()
-    })
 }
 
 impl Item {
@@ -158,7 +161,6 @@ fn indented(paragraph: &str, spaces: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::Kind;
 
     fn text(topic: Topic) -> String {
         topic.items().unwrap().iter().map(Item::text).collect()
@@ -175,9 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn no_row_of_the_reference_is_lost() {
-        let rows = OPTIONS.lines().filter(|line| line.starts_with("| `"));
-        assert_eq!(Topic::Options.items().unwrap().len(), rows.count());
+    fn options_have_their_defaults_and_every_fault_is_listed() {
         assert!(text(Topic::Options).contains("raft.batching=true        Whether writes that wait"));
         let faults = text(Topic::Faults);
         assert!(Kind::NAMES.iter().all(|(name, _)| faults.contains(name)), "{faults}");

@@ -3,7 +3,8 @@
 use qlab_host::clock::Oscillator;
 use qlab_host::control::Order;
 use qlab_report::Durability;
-use serde::Deserialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use super::scalar::SERIES_SEPARATOR;
 use super::subject::Adapter;
@@ -11,6 +12,7 @@ use super::{Kind, Point, Subject, System, in_range};
 
 pub(super) const ADAPTER: Adapter = Adapter {
     system: System::CLOCKS,
+    schema: ClockSetup::json_schema,
     read: |options| options.try_into().map(Subject::Clocks),
     choose_defaults: |point, is_unset, _| {
         // Clocks have nothing to keep.
@@ -24,9 +26,17 @@ pub(super) const ADAPTER: Adapter = Adapter {
 const AHEAD_US_MAX: f64 = 86_400e6;
 
 /// Numbers that replicas take in turn, written `250000:-40000`.
-#[derive(Clone, Debug, PartialEq, Deserialize)]
-#[serde(try_from = "toml::Value")]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(try_from = "toml::Value", into = "String")]
+#[schemars(with = "String")]
 struct Series(Vec<i64>);
+
+impl From<Series> for String {
+    fn from(series: Series) -> Self {
+        let numbers: Vec<String> = series.0.iter().map(i64::to_string).collect();
+        numbers.join(&SERIES_SEPARATOR.to_string())
+    }
+}
 
 impl TryFrom<toml::Value> for Series {
     type Error = String;
@@ -52,7 +62,7 @@ impl Series {
 const DISTANT_BOUND_MS: u64 = 200;
 
 /// The table `[cell.clock]` of a plan.
-#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ClockSetup {
     /// Number of replicas whose clocks the others follow: those with the lowest numbers.

@@ -7,6 +7,7 @@
 //! | `possible` | the faults that a point can take |
 //! | `random` | schedules that a seed draws |
 
+mod effects;
 mod kind;
 mod possible;
 mod random;
@@ -15,6 +16,7 @@ use std::{fmt, str::FromStr, time::Duration};
 
 use qlab_input::written_duration as written;
 
+pub use self::effects::Effect;
 pub use self::kind::{Change, End, Kind, Victim};
 pub use self::random::Random;
 use super::sites::ALL;

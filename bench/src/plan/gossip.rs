@@ -11,6 +11,7 @@ use qlab_host::control::Order;
 use qlab_loadgen::arrivals::{Load as Offered, Spacing};
 use qlab_loadgen::keys::KeyDistribution;
 use qlab_loadgen::values::ValueSizes;
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::subject::{Adapter, IsUnset};
@@ -28,12 +29,13 @@ const UPDATES_PER_S_MAX: f64 = 10_000.0;
 
 pub(super) const ADAPTER: Adapter = Adapter {
     system: System::GOSSIP,
+    schema: GossipSetup::json_schema,
     read: |options| options.try_into().map(Subject::Gossip),
     choose_defaults,
 };
 
 /// The table `[cell.gossip]` of a plan.
-#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct GossipSetup {
     /// `push`, `pull` or `push-pull`.

@@ -1,6 +1,7 @@
 //! What is measured of a system: how it serves clients, and what its [`Adapter`] adds or puts in place of that.
 
 use qlab_host::control::Order;
+use schemars::{Schema, SchemaGenerator};
 
 use super::{ClockSetup, GossipSetup, Point, System, clocks, gossip, outside};
 
@@ -13,13 +14,15 @@ pub(super) type IsUnset<'a> = &'a dyn Fn(&str) -> bool;
 /// What plans know of such a system.
 pub(super) struct Adapter {
     pub(super) system: System,
+    /// Describes its options.
+    pub(super) schema: fn(&mut SchemaGenerator) -> Schema,
     /// Reads its options.
     pub(super) read: fn(toml::Table) -> Result<Subject, toml::de::Error>,
     /// Sets its defaults for the keys of a cell that are unset. The flag says whether all systems of the cell have adapters.
     pub(super) choose_defaults: fn(&mut Point, IsUnset<'_>, bool),
 }
 
-fn adapter(system: &str) -> Option<Adapter> {
+pub(super) fn adapter(system: &str) -> Option<Adapter> {
     ADAPTERS.into_iter().find(|adapter| adapter.system.name() == system)
 }
 

@@ -165,20 +165,7 @@ fn keys(keys: &[&str]) -> String {
 }
 
 fn faults() -> String {
-    let files = ["bench/src/plan/faults/kind.rs", "protocols/core/system/src/byzantine.rs"].map(String::from);
-    let source = Source::read(&files, "not set");
-    let doc = |kind: Kind| match kind {
-        Kind::Byzantine(_, behaviour) => {
-            format!(
-                "A replica becomes Byzantine. {}",
-                source.variant_doc("Behaviour", &format!("{behaviour:?}"))
-            )
-        }
-        _ => source.variant_doc("Kind", format!("{kind:?}").split('(').next().unwrap()),
-    };
-    let kinds = Kind::NAMES.map(|(name, kind)| (name, doc(kind)));
-    let row = |same: &[(&str, String)]| [code(same.iter().map(|(name, _)| name)), same[0].1.clone()];
-    table(&["fault", "effect"], kinds.chunk_by(|a, b| a.1 == b.1).map(row))
+    table(&["fault", "effect"], Kind::effects().into_iter().map(|it| [code(it.names), it.meaning.to_owned()]))
 }
 
 /// Headings with one meaning share a row.

@@ -14,6 +14,7 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use qlab_system::{About, Keys, Leader, Options};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use self::client::Connection;
@@ -64,12 +65,13 @@ pub static ETCD: Outsider = Outsider {
         launch,
         open: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
     }),
+    schema: Some(Config::json_schema),
     setup,
     connect: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
 };
 
 /// The options of etcd.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
     /// The comparable settings differ from the defaults in the quota: the members may fill half of the free disk, each 2 to 64 GiB.

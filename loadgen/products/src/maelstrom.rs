@@ -17,6 +17,7 @@ mod services;
 use std::time::{Duration, Instant};
 
 use qlab_system::{About, Keys, Leader, Options};
+use schemars::JsonSchema;
 
 pub use self::asker::Asker;
 use self::client::Connection;
@@ -38,8 +39,14 @@ const ABOUT: About = About {
 };
 
 /// The system `maelstrom`.
-pub static PROGRAM: Outsider =
-    Outsider { about: ABOUT, packs: false, members: Members::Program, setup, connect: Connection::connect };
+pub static PROGRAM: Outsider = Outsider {
+    about: ABOUT,
+    packs: false,
+    members: Members::Program,
+    schema: Some(Config::json_schema),
+    setup,
+    connect: Connection::connect,
+};
 
 /// The system `maelstrom-floor`: a node that only answers, behind the same router.
 pub static FLOOR: Outsider = Outsider {
@@ -52,6 +59,7 @@ pub static FLOOR: Outsider = Outsider {
     },
     packs: false,
     members: Members::Floor,
+    schema: None,
     setup: |options| if options.is_empty() { setup(options) } else { Err("it has none".into()) },
     connect: Connection::connect,
 };

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use qlab_system::{About, Options};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +21,8 @@ pub struct Outsider {
     pub members: Members,
     /// Whether its client can put several operations into one request.
     pub packs: bool,
+    /// Describes its options, if it has any.
+    pub schema: Option<fn(&mut SchemaGenerator) -> Schema>,
     /// Reads its options. The error names the valid ones.
     pub setup: fn(&Options) -> Result<Setup, String>,
     /// Opens a connection to the endpoint with this index.
@@ -58,7 +61,7 @@ pub struct Setup {
 }
 
 /// What a history is checked for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Guarantee {
     /// All operations are linearizable.
@@ -68,7 +71,7 @@ pub enum Guarantee {
 }
 
 /// Which settings a product has.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Settings {
     /// Those that come closest to the laboratory's own systems.

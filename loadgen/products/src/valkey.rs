@@ -10,7 +10,8 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use qlab_system::{About, Keys, Leader, Options};
-use serde::Deserialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use self::client::Connection;
 use crate::client::Failure;
@@ -54,12 +55,13 @@ pub static VALKEY: Outsider = Outsider {
             Box::pin(async move { Ok(Connection::to_administer(contact, member).await? as _) })
         },
     }),
+    schema: Some(Config::json_schema),
     setup,
     connect: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
 };
 
 /// The options of Valkey.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
     /// With the comparable settings, members sync every write, and a client waits with `WAITAOF` until a majority has. With the defaults,
@@ -86,7 +88,7 @@ impl Default for Config {
 }
 
 /// The member that answers reads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Reads {
     /// The primary.

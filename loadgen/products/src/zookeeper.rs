@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use qlab_system::{About, Keys, Leader, Options};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use self::client::Connection;
@@ -57,12 +58,13 @@ pub(crate) static ZOOKEEPER: Outsider = Outsider {
         launch,
         open: |contact, member| Box::pin(async move { Ok(Administration::new(contact, member) as _) }),
     }),
+    schema: Some(Config::json_schema),
     setup,
     connect: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
 };
 
 /// The options of ZooKeeper.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
     /// With the comparable settings, a client sends `sync` before each read, and members notice a silent leader after 1 s. With the

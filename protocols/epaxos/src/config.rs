@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
-use qlab_parts::config::{TIMEOUTS, in_range, millis};
+use qlab_parts::config::{Describe, TIMEOUTS, in_range, millis};
 use qlab_parts::{ConfigError, Configuration, Limits};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::record::ITEMS_MAX;
 
 /// The options of EPaxos*.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Config {
@@ -77,6 +78,8 @@ impl Config {
 }
 
 impl Configuration for Config {
+    const SCHEMA: Option<Describe> = Some(Self::json_schema);
+
     fn validate(&self, _: usize) -> Result<(), ConfigError> {
         in_range("recovery_timeout", self.recovery_timeout, TIMEOUTS)?;
         in_range("window_instances", self.window(), 1..=WINDOW_INSTANCES_MAX)?;

@@ -22,6 +22,7 @@ use qlab_kernel::{
     mutant, wire,
 };
 use qlab_parts::Intake;
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 const TAIL: NodeId = NodeId(0);
@@ -31,7 +32,7 @@ const ENTRY_BYTES: usize = 256 << 10;
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
 /// The options of the protocol.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
     /// Entries that the head may have in flight.

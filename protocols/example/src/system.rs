@@ -1,13 +1,16 @@
 //! What the laboratory must know to measure the protocol.
 
 use qlab_kernel::Protocol;
-use qlab_parts::config::{TIMEOUTS, in_range};
+use qlab_parts::config::{Describe, TIMEOUTS, in_range};
 use qlab_parts::{ConfigError, Configuration};
 use qlab_system::{About, Counter, Formulas, Keys, Leader, System};
+use schemars::JsonSchema;
 
 use crate::chain::{Chain, Config};
 
 impl Configuration for Config {
+    const SCHEMA: Option<Describe> = Some(Self::json_schema);
+
     fn validate(&self, _replicas: usize) -> Result<(), ConfigError> {
         in_range("window_entries", self.window_entries, 1..=1 << 16)?;
         in_range("retry_interval", self.retry_interval, TIMEOUTS)

@@ -5,19 +5,20 @@ use std::time::Duration;
 use qlab_bft::quorum;
 use qlab_kernel::limits::{BATCH_BYTES_MAX, SNAPSHOT_CHUNK_BYTES};
 use qlab_keys::{Authentication, Keyring};
-use qlab_parts::config::{TIMEOUTS, in_range, millis, require};
+use qlab_parts::config::{Describe, TIMEOUTS, in_range, millis, require};
 use qlab_parts::{ConfigError, Configuration};
-use serde::Deserialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 /// The options of Jolteon.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// See [`Leader`].
+    /// Who proposes blocks.
     pub leader: Leader,
-    /// See [`CommitRule`].
+    /// When a block is committed.
     pub commit_rule: CommitRule,
-    /// See [`Authentication`].
+    /// How clients authenticate their requests.
     pub authentication: Authentication,
     /// How long a replica waits for a leader while a request is not committed. The timeout doubles each time that all replicas have led
     /// without a commit.
@@ -63,7 +64,7 @@ pub struct Config {
 }
 
 /// Who proposes blocks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Leader {
@@ -74,7 +75,7 @@ pub enum Leader {
 }
 
 /// When a block is committed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum CommitRule {
@@ -113,6 +114,8 @@ impl Default for Config {
 }
 
 impl Configuration for Config {
+    const SCHEMA: Option<Describe> = Some(Self::json_schema);
+
     fn validate(&self, replicas: usize) -> Result<(), ConfigError> {
         quorum::check_size(replicas)?;
         in_range("round_timeout", self.round_timeout, TIMEOUTS)?;

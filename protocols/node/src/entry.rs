@@ -7,6 +7,8 @@ use qlab_engine::{Choice, Subject, Worlds};
 use qlab_host::config::Config;
 use qlab_kernel::{NodeId, NodeSet, Seat};
 use qlab_machines::MachineKind;
+use qlab_parts::Configuration;
+use qlab_parts::config::Describe;
 use qlab_system::{
     About, Behaviour, ClientRules, Counter, Eventual, Formulas, Options, OptionsError, System,
 };
@@ -27,6 +29,8 @@ pub struct Entry {
     pub changes_members: bool,
     /// Its own counters.
     pub counters: &'static [Counter],
+    /// Describes its options.
+    pub schema: Option<Describe>,
     /// Checks that it has these options and that their values have the right types, but not that they fit together.
     pub check_types: fn(&Options) -> Result<(), OptionsError>,
     /// Checks its options for this many replicas.
@@ -81,6 +85,7 @@ impl Entry {
             swaps: S::SWAPS,
             changes_members: S::SET_SPARES.is_some(),
             counters: S::COUNTERS,
+            schema: S::Config::SCHEMA,
             check_types: |options| options::read::<S>(options).map(drop),
             configure: configure::<S>,
             awaited_peers: |options, replicas| {

@@ -5,20 +5,21 @@ use std::time::Duration;
 use qlab_bft::quorum;
 use qlab_kernel::limits::{BATCH_BYTES_MAX, FRAME_BYTES_MAX, SNAPSHOT_CHUNK_BYTES};
 use qlab_keys::{Authentication, Keyring};
-use qlab_parts::config::{in_range, millis, require};
+use qlab_parts::config::{Describe, in_range, millis, require};
 use qlab_parts::{ConfigError, Configuration};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::message::{ENTRIES_MAX, ViewChange};
 
 /// Timeouts, window sizes, switches and keys.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
     /// This replica's keys.
     #[serde(skip)]
     pub keys: Keyring,
-    /// See [`Authentication`].
+    /// How clients authenticate their requests.
     pub authentication: Authentication,
     /// How long an entry, or a request that the primary must order, may wait for execution before a backup votes for the next view.
     /// The timeout doubles with each view change until a view lasts for at least the whole timeout (OSDI '99 §4.5.2). It should
@@ -43,7 +44,7 @@ pub struct Config {
     /// Whether replicas answer reads at once, without ordering them (OSDI '99 §5.1, the read-only optimisation). A client then needs
     /// 2f + 1 equal answers from the same state. If it gets none, because of concurrent writes, it has the read ordered.
     pub unordered_reads: bool,
-    /// Bytes at which an entry takes no further request, 1 to [`BATCH_BYTES_MAX`].
+    /// Bytes at which an entry takes no further request, 1 to 1048576.
     pub entry_bytes: usize,
     /// Entries that a primary may propose beyond the last one it has executed; 1 turns pipelining off.
     pub window_entries: usize,
@@ -119,6 +120,8 @@ impl Default for Config {
 }
 
 impl Configuration for Config {
+    const SCHEMA: Option<Describe> = Some(Self::json_schema);
+
     fn validate(&self, replicas: usize) -> Result<(), ConfigError> {
         quorum::check_size(replicas)?;
         require(!self.status_interval.is_zero() && self.status_interval * 2 <= self.view_timeout, || {

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use qlab_kernel::NodeSet;
 use qlab_kernel::limits::{BATCH_BYTES_MAX, SNAPSHOT_CHUNK_BYTES};
-use qlab_parts::config::{in_range, millis};
+use qlab_parts::config::{Describe, in_range, millis};
 use qlab_parts::{ConfigError, Configuration, election};
-use serde::Deserialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use crate::membership::Membership;
 
 /// How the leader makes sure that a read is linearizable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reads {
     /// A majority confirms the leader once for each group of reads (thesis §6.4).
@@ -22,7 +23,7 @@ pub enum Reads {
 }
 
 /// When the leader sends an entry, relative to its own disk write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum LeaderWrite {
     /// At once: the leader and its followers write in parallel (thesis §10.2.1).
@@ -32,7 +33,7 @@ pub enum LeaderWrite {
 }
 
 /// Timeouts, window sizes and options.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
     /// Shortest time without a message from the leader after which a replica starts an election. A replica refuses to vote within
@@ -53,7 +54,7 @@ pub struct Config {
     pub spares: usize,
     /// Whether writes that wait at the same time share an entry. Otherwise each request gets its own.
     pub batching: bool,
-    /// Maximum bytes of an entry that holds several requests, 1 to [`BATCH_BYTES_MAX`]. A longer request gets its own entry.
+    /// Maximum bytes of an entry that holds several requests, 1 to 1048576. A longer request gets its own entry.
     pub entry_bytes: usize,
     /// Maximum number of entries in flight to a follower. The leader also adds no entry while this many are uncommitted. 1 turns
     /// pipelining off.
@@ -68,12 +69,12 @@ pub struct Config {
     /// Maximum number of reads that wait for confirmation. Beyond it, the leader refuses reads as busy.
     #[serde(skip)]
     pub waiting_reads_max: usize,
-    /// See [`LeaderWrite`].
+    /// When the leader sends an entry, relative to its own disk write.
     pub leader_write: LeaderWrite,
     /// Whether an entry first goes to just enough followers for a majority, and to the others with the next heartbeat. That saves
     /// syncs and wake-ups. If one of the first followers or the leader's disk stalls, writes wait for up to `heartbeat_interval`.
     pub thrifty: bool,
-    /// See [`Reads`].
+    /// How the leader makes sure that a read is linearizable.
     pub reads: Reads,
     /// Maximum drift between two clocks, in parts per million. Leases are shortened by it.
     #[serde(skip)]
@@ -128,6 +129,8 @@ impl Config {
 }
 
 impl Configuration for Config {
+    const SCHEMA: Option<Describe> = Some(Self::json_schema);
+
     fn validate(&self, replicas: usize) -> Result<(), ConfigError> {
         in_range("spares", self.spares, 0..=replicas.saturating_sub(1))?;
         election::check(self.heartbeat_interval, self.election_timeout_min, self.election_timeout_max)?;

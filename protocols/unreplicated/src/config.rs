@@ -1,12 +1,13 @@
 //! The server's configuration: window sizes and snapshots.
 
 use qlab_kernel::limits::{BATCH_BYTES_MAX, SNAPSHOT_CHUNK_BYTES};
-use qlab_parts::config::in_range;
+use qlab_parts::config::{Describe, in_range};
 use qlab_parts::{ConfigError, Configuration};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 /// Window sizes and snapshot parameters.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
     /// Maximum number of entries that are not durable yet. A request that waits to be packed counts as one. Beyond it, the server
@@ -37,6 +38,8 @@ impl Default for Config {
 }
 
 impl Configuration for Config {
+    const SCHEMA: Option<Describe> = Some(Self::json_schema);
+
     fn validate(&self, _: usize) -> Result<(), ConfigError> {
         in_range("window_entries_max", self.window_entries_max, 1..=1 << 30)?;
         in_range("window_bytes_max", self.window_bytes_max, BATCH_BYTES_MAX..=1 << 40)?;

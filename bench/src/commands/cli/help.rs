@@ -73,7 +73,10 @@ Examples:
   qlab capacity raft --option raft.batching=true,false
   qlab capacity etcd --endpoints 10.0.0.1,10.0.0.2,10.0.0.3 --max-rate 5k";
 
-pub(super) const RUN_LONG: &str = "\
+pub(super) fn run_long() -> String {
+    let faults = crate::commands::list::fault_summaries();
+    format!(
+        "\
 Without PLAN, flags that describe a cell define a plan with one cell for each
 system. Without such flags, the plan quick runs. With PLAN, flags replace the
 plan's values in every cell.
@@ -102,43 +105,16 @@ all sites.
 Faults, written KIND[:ARGUMENT]@START/DURATION and separated by commas. They may
 overlap. START counts from the beginning of the measured window. The default
 DURATION is 1s. Replicas are numbered from 0.
-  kill-leader, kill-follower,    the replica is killed, and started again after
-  kill:2                         the duration
-  kill-majority, kill-all        likewise several replicas at once
-  power-loss                     all are killed, and lose what is not synced
-  lose-site:virginia             a site's replicas are killed, and its clients
-                                 stop; without a duration, for good.
-                                 lose-site:all makes a row for each site
-  pause-leader, pause-follower,  the replica's process is stopped, and continued
-  pause:2                        after the duration
-  partition, partition:2,        the leader or another replica is cut off from
-  partition-follower             all other replicas, but not from clients
-  cut:0-1,                       a link is cut, in both directions or in one; an
-  cut-one-way:leader-follower    end is a number, leader, follower or others
-  slow-disk, slow-disk:2s,       every commit of the leader's or another
-  slow-disk-follower             replica's journal takes 50 ms or 2 s longer
-  transfer-leader                leadership is transferred; ends when another
-                                 replica leads (raft, multi-paxos)
-  replace-follower, grow,        the voters change; ends when the change is
-  replace-leader, shrink         complete (raft)
-  loss, loss:20%                 5 % or 20 % of replicas' datagrams are lost
-  delay, delay:5ms               they take 10 ms or 5 ms longer
-  overload                       an open loop offers twice its rate; the
-                                 system has recovered when no backlog is left
-  random, random:7               a whole schedule, drawn from --seed or from 7,
-                                 and printed
+qlab list faults has the details.
+
+{faults}\
+random, random:7          A whole schedule is drawn from --seed or from 7, and
+                          printed.
+
 The members of a product can only be killed and paused. The nodes of --program
-also take the faults of links.
-Byzantine faults, for systems that tolerate them. Each also takes -follower.
-A cell with these has no other faults, and strikes at most f of 3f + 1 replicas.
-  silent-leader, silent:2        the replica proposes nothing when it leads
-  slow-leader, slow:2            it delays requests by almost the timeout that
-                                 replaces a leader
-  equivocating-leader,           it sends conflicting proposals when it leads,
-  equivocating:2                 and votes for every proposal
-  censoring-leader, censoring:2  it ignores the requests of one session
-  forging-leader, forging:2      it sends invalid signatures, and corrupts the
-                                 proofs of clients
+also take the faults of links. Byzantine faults are for systems that tolerate
+them. A cell with these has no other faults, and strikes at most f of 3f + 1
+replicas.
 
 A run ends with one row for each system or setting, in at most 80 columns. The
 tables of --all are wrapped or transposed to fit a terminal, and have their full
@@ -163,4 +139,6 @@ Examples:
   qlab run --system etcd --endpoints 10.0.0.1:2379 --load open:500
   qlab run --program scripts/raft-node.py --load open:200 --faults partition@2s
   qlab run floor --hosts a,b,c,d
-  qlab run --hosts a,b,c --launcher 'srun -N1 -n1 -w {host}'";
+  qlab run --hosts a,b,c --launcher 'srun -N1 -n1 -w {{host}}'"
+    )
+}

@@ -14,41 +14,36 @@ const DELAY_DEFAULT: Duration = Duration::from_millis(10);
 /// The longest delay of a commit or a datagram. A replica may wait for a commit, and must answer the laboratory within twice this time.
 const DELAY_MAX: Duration = Duration::from_secs(5);
 
-/// What a fault does, and which replicas it strikes.
+/// What a fault does, and which replicas it strikes. [`Kind::effects`] has the details.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A replica's process is killed with SIGKILL, and started again with its journal. The fault is over when it serves.
+    /// A replica is killed, and started again.
     Kill(Victim),
-    /// A majority of the replicas is killed: the leader and those after it, or without a leader the last ones.
+    /// A majority of the replicas is killed.
     KillMajority,
-    /// All replicas are killed. The kernel still writes what they gave it.
+    /// All replicas are killed.
     KillAll,
-    /// All replicas are killed, and each journal loses the commit whose sync has not finished. With `buffered`, it loses every commit since
-    /// it last began or removed a segment.
+    /// All replicas are killed, and lose what is not synced.
     PowerLoss,
-    /// The replicas at a site are killed, and its clients begin no operation. Without a duration, or with `forever`, the site is lost until
-    /// the window ends. `lose-site:all` makes a row for each site.
+    /// The replicas at a site are killed, and its clients stop.
     LoseSite(&'static str),
-    /// A replica's process is stopped with SIGSTOP, and continued with SIGCONT when the fault ends.
+    /// A replica is stopped, and continued.
     Pause(Victim),
-    /// A replica is cut off from the other replicas; clients reach all of them. `partition` strikes the leader.
+    /// A replica is cut off from the other replicas.
     Partition(Victim),
-    /// The links between two ends lose everything. An end is a number, `leader`, `follower`, or `others`: all replicas but these two.
+    /// The links between two ends lose everything.
     Cut(End, End),
-    /// These links lose everything from the first end to the second.
+    /// The same from the first end to the second.
     CutOneWay(End, End),
-    /// Every commit that a replica's journal begins takes longer, by default 50 ms and at most 5 s. An idle replica commits on its own
-    /// thread while its disk is quick, so the first such commit can stop it. `slow-disk` strikes the leader, unless it names a replica.
+    /// Every commit of a replica's journal takes this much longer.
     SlowDisk(Victim, Duration),
-    /// The leader of `raft` or `multi-paxos` is ordered to transfer leadership (Raft thesis §3.10). The fault ends when another replica
-    /// leads, at its planned end at the latest. The transfer has failed unless the first election after it chooses another leader.
+    /// The leader is ordered to transfer leadership.
     Transfer,
-    /// The voters of `raft` change. A spare catches up and replaces a follower or the leader, or it is added, or a follower is removed.
-    /// A follower that does not serve goes first. The fault is over when the change is complete, even after its planned end.
+    /// The voters change.
     Change(Change),
-    /// Of the datagrams that any replica sends, a share is lost at random, those to clients among them; by default 5 %.
+    /// A share of the replicas' datagrams is lost.
     Loss(Share),
-    /// Datagrams that any replica sends take longer, those to clients among them; by default 10 ms, at most 5 s.
+    /// The replicas' datagrams take this much longer.
     Delay(Duration),
     /// An open loop offers twice its rate.
     Overload,

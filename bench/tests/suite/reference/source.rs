@@ -72,19 +72,6 @@ impl Source {
         Some(self.doc(&self.structure(of)?.fields.iter().find(is_named)?.attrs))
     }
 
-    pub(super) fn variant_doc(&self, of: &str, name: &str) -> String {
-        self.doc(
-            &self
-                .enumeration(of)
-                .unwrap()
-                .variants
-                .iter()
-                .find(|variant| variant.ident == name)
-                .unwrap()
-                .attrs,
-        )
-    }
-
     fn structure(&self, name: &str) -> Option<&ItemStruct> {
         self.items.iter().find_map(|item| match item {
             Item::Struct(item) if item.ident == name => Some(item),

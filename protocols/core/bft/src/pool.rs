@@ -244,7 +244,7 @@ mod tests {
             let last = chance.random_range(0..3);
             let mut queued =
                 Vec::from_iter(list.iter().filter(|(_, is_queued)| *is_queued).map(|(it, _)| it));
-            assert_eq!(pool.queued_bytes(), queued.iter().map(|it| it.len()).sum());
+            assert_eq!(pool.queued_bytes(), queued.iter().map(|it| it.len()).sum::<usize>());
             queued.sort_by_key(|it| (it.client() <= last, it.client()));
             assert_eq!(
                 (pool.len(), pool.places().count(), pool.queued()),

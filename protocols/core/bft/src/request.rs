@@ -303,7 +303,7 @@ pub(crate) mod tests {
                     (&body.to_bytes(), body.digest(), body.len()),
                     (&encoding, &hasher.finish(), list.len())
                 );
-                assert_eq!(body.bytes(), list.iter().map(ClientRequest::len).sum());
+                assert_eq!(body.bytes(), list.iter().map(ClientRequest::len).sum::<usize>());
                 assert!(body.iter().eq(&list));
             }
         }

@@ -23,7 +23,8 @@ use std::sync::Arc;
 
 use ed25519_zebra::{SigningKey, VerificationKey, VerificationKeyBytes, batch};
 use qlab_kernel::{NodeId, mutant};
-use serde::Deserialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use coefficients::Coefficients;
 use fixed_key::FixedKey;
@@ -36,7 +37,7 @@ pub use statement::{Digest, Hasher, SIGNATURE_BYTES, Signature, Statement, reque
 const BATCH_MIN: usize = 4;
 
 /// How clients authenticate their requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Authentication {
     /// A client sends one MAC for each replica (OSDI '99 §5.2).

@@ -7,13 +7,21 @@ use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use schemars::{Schema, SchemaGenerator};
 use serde::de::{Deserialize, DeserializeOwned, Deserializer};
 
 /// The configuration of a protocol, which must be equal on all replicas.
 pub trait Configuration: Default + DeserializeOwned {
+    /// Describes the options to users, in `qlab list options`. Derive `JsonSchema`, and set this to
+    /// `Some(Self::json_schema)`. A field's comment is its meaning, and its default is shown if its type has `Serialize`.
+    const SCHEMA: Option<Describe> = None;
+
     /// Checks that every value is in its range, and that the values fit together, for a cluster of `replicas` replicas.
     fn validate(&self, replicas: usize) -> Result<(), ConfigError>;
 }
+
+/// Makes the JSON Schema of some options.
+pub type Describe = fn(&mut SchemaGenerator) -> Schema;
 
 /// What is wrong with a configuration, and what was expected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -19,6 +19,8 @@ use qlab_kernel::limits::SESSIONS_MAX;
 use qlab_kernel::{
     Batch, Command, Effects, Outcome, Protocol, Refusal, ReplyBody, Request, SessionId, Ticket, Time,
 };
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use crate::ConfigError;
 use crate::config::in_range;
@@ -31,7 +33,7 @@ use crate::rewriting::RECORD_BYTES;
 pub const COMMANDS_IN_PROGRESS_MAX: usize = 1 << 18;
 
 /// Limits of a replica.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, expecting = "a limit by its name, such as limits.commands_max")]
 pub struct Limits {
     /// Maximum number of commands in progress. Beyond it, the replica refuses requests as busy.

@@ -215,7 +215,7 @@ mod tests {
     fn full_table_evicts_the_least_recently_used_entry_of_the_client_with_most_entries() {
         let mut table = SharedTable::new(4);
         for (client, key) in [(1, 10), (2, 20), (2, 21), (2, 22)] {
-            assert_eq!(add(&mut table, client, key, 1), []);
+            assert_eq!(add(&mut table, client, key, 1), [0; 0]);
         }
         assert!(table.use_entry(&20).is_some());
         assert_eq!(add(&mut table, 1, 11, 1), [21]);
@@ -231,7 +231,7 @@ mod tests {
     fn heavy_entry_first_evicts_entries_of_its_own_client() {
         let mut table = SharedTable::new(10);
         for (client, key, weight) in [(1, 10, 1), (1, 11, 1), (1, 12, 1), (2, 20, 6)] {
-            assert_eq!(add(&mut table, client, key, weight), []);
+            assert_eq!(add(&mut table, client, key, weight), [0; 0]);
         }
         assert_eq!(add(&mut table, 2, 21, 6), [20]);
         assert_eq!(
@@ -265,7 +265,7 @@ mod tests {
                 prop_assert_eq!(&evicted, &add(&mut copy, client, key, 1), "a restored copy evicts the same entries");
                 for key in evicted {
                     let owner = key / 100;
-                    prop_assert!(owner == client.into() || before[owner as usize] > weight_max / 4);
+                    prop_assert!(owner == u32::from(client) || before[owner as usize] > weight_max / 4);
                 }
                 prop_assert!(table.len() <= weight_max);
             }

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use qlab_parts::config::{TIMEOUTS, in_range, millis};
+use qlab_parts::config::{Describe, TIMEOUTS, in_range, millis};
 use qlab_parts::{ConfigError, Configuration, Limits};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 /// Timeouts and limits.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
     /// A step that no quorum has answered within this time is sent again.
@@ -34,6 +35,8 @@ impl Default for Config {
 }
 
 impl Configuration for Config {
+    const SCHEMA: Option<Describe> = Some(Self::json_schema);
+
     fn validate(&self, _: usize) -> Result<(), ConfigError> {
         in_range("retry_interval", self.retry_interval, TIMEOUTS)?;
         in_range("back_off", self.back_off, TIMEOUTS)?;

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use qlab_kernel::limits::{BATCH_BYTES_MAX, SNAPSHOT_CHUNK_BYTES};
-use qlab_parts::config::{in_range, millis, require, some_millis};
+use qlab_parts::config::{Describe, in_range, millis, require, some_millis};
 use qlab_parts::{ConfigError, Configuration, election};
-use serde::Deserialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 /// How the leader makes sure that a read is linearizable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reads {
     /// A quorum confirms the leader once for each group of reads.
@@ -19,7 +20,7 @@ pub enum Reads {
 }
 
 /// How the replicas decide which of them begins phase 1.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Election {
     /// A replica that hears no leader for a random time asks whether it could win, like Raft's pre-vote.
@@ -38,7 +39,7 @@ pub struct Quorums {
 }
 
 /// Timeouts, window sizes and options.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
     /// Shortest time without a message from the leader after which a replica starts an election. Within this time of such a
@@ -51,11 +52,11 @@ pub struct Config {
     /// Interval between a leader's heartbeats. At most half of `election_timeout_min`.
     #[serde(rename = "heartbeat_interval_ms", deserialize_with = "millis")]
     pub heartbeat_interval: Duration,
-    /// See [`Election`].
+    /// How the replicas decide which of them begins phase 1.
     pub election: Election,
     /// Whether writes that wait at the same time share a slot. Otherwise each request gets its own.
     pub batching: bool,
-    /// Maximum bytes of a slot that holds several requests, 1 to [`BATCH_BYTES_MAX`]. A longer request gets its own slot.
+    /// Maximum bytes of a slot that holds several requests, 1 to 1048576. A longer request gets its own slot.
     pub entry_bytes: usize,
     /// Maximum number of proposed slots that are not chosen, and of slots in flight to an acceptor. 1 turns pipelining off.
     pub window_entries: usize,
@@ -69,7 +70,7 @@ pub struct Config {
     /// Maximum number of reads that wait for confirmation. Beyond it, the leader refuses reads as busy.
     #[serde(skip)]
     pub waiting_reads_max: usize,
-    /// See [`Reads`].
+    /// How the leader makes sure that a read is linearizable.
     pub reads: Reads,
     /// Maximum drift between two clocks, in parts per million. Leases are shortened by it.
     #[serde(skip)]
@@ -83,9 +84,9 @@ pub struct Config {
     /// Bytes of a snapshot chunk, which is one message and one journal record; 1 to [`SNAPSHOT_CHUNK_BYTES`].
     #[serde(skip)]
     pub snapshot_chunk_bytes: usize,
-    /// Replicas that must promise a ballot before its leader proposes; a majority if `None`.
+    /// Replicas that must promise a ballot before its leader proposes; a majority if not set.
     pub quorum_1: Option<usize>,
-    /// Replicas that must accept a value before it is chosen; a majority if `None`.
+    /// Replicas that must accept a value before it is chosen; a majority if not set.
     pub quorum_2: Option<usize>,
     /// If set, a value first goes to just enough acceptors, and after this time to all of them.
     #[serde(rename = "thrifty_hedge_ms", deserialize_with = "some_millis")]
@@ -133,6 +134,8 @@ impl Config {
 }
 
 impl Configuration for Config {
+    const SCHEMA: Option<Describe> = Some(Self::json_schema);
+
     fn validate(&self, replicas: usize) -> Result<(), ConfigError> {
         election::check(self.heartbeat_interval, self.election_timeout_min, self.election_timeout_max)?;
         require(

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use qlab_parts::config::{TIMEOUTS, in_range, micros, millis};
+use qlab_parts::config::{Describe, TIMEOUTS, in_range, micros, millis};
 use qlab_parts::{ConfigError, Configuration, Limits};
-use serde::Deserialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 /// How a proposer begins in a new instance.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum FirstBallot {
     /// With phase 1, as in every other ballot. A decision takes two round trips.
@@ -18,10 +19,10 @@ pub enum FirstBallot {
 }
 
 /// Timeouts, limits and options.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// See [`FirstBallot`].
+    /// How a proposer begins in a new instance.
     pub first_ballot: FirstBallot,
     /// A step that no quorum has answered within this time is sent again.
     #[serde(rename = "retry_interval_ms", deserialize_with = "millis")]
@@ -50,6 +51,8 @@ impl Default for Config {
 }
 
 impl Configuration for Config {
+    const SCHEMA: Option<Describe> = Some(Self::json_schema);
+
     fn validate(&self, _: usize) -> Result<(), ConfigError> {
         in_range("retry_interval", self.retry_interval, TIMEOUTS)?;
         in_range("back_off", self.back_off, TIMEOUTS)?;

@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
-use qlab_parts::config::{TIMEOUTS, in_range, millis};
+use qlab_parts::config::{Describe, TIMEOUTS, in_range, millis};
 use qlab_parts::{ConfigError, Configuration, Limits};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::quorums::Quorums;
 
 /// Quorums, timeouts and limits.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
     /// R: the replicas that a read asks. If only one of R and W is given, the other is the smallest that intersects it; without any, both are majorities.
@@ -43,6 +44,8 @@ impl Config {
 }
 
 impl Configuration for Config {
+    const SCHEMA: Option<Describe> = Some(Self::json_schema);
+
     fn validate(&self, replicas: usize) -> Result<(), ConfigError> {
         self.quorums(replicas).check_meeting(replicas)?;
         in_range("retry_interval", self.retry_interval, TIMEOUTS)?;

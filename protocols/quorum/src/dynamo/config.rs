@@ -3,18 +3,19 @@
 use std::time::Duration;
 
 use qlab_kernel::command::VALUE_BYTES_MAX;
-use qlab_parts::config::{TIMEOUTS, in_range, millis};
+use qlab_parts::config::{Describe, TIMEOUTS, in_range, millis};
 use qlab_parts::{ConfigError, Configuration, Limits};
-use serde::Deserialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use super::content::State;
 use crate::quorums::Quorums;
 
 /// Quorums, timeouts, limits and options.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// N: number of replicas that store each key; all if `None`.
+    /// N: number of replicas that store each key; all if not set.
     pub copies: Option<usize>,
     /// R: the copies that a read waits for, out of N. Read and write quorums need not intersect.
     pub quorum_read: usize,
@@ -45,7 +46,7 @@ pub struct Config {
 }
 
 /// Treatment of concurrent values: those whose clients had not read each other's.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Conflicts {
     /// All are kept until a client that has read them writes the key. No update is lost.
@@ -145,6 +146,8 @@ impl Config {
 }
 
 impl Configuration for Config {
+    const SCHEMA: Option<Describe> = Some(Self::json_schema);
+
     fn validate(&self, replicas: usize) -> Result<(), ConfigError> {
         in_range("copies", self.copies.unwrap_or(replicas), 1..=replicas)?;
         Quorums { read: self.quorum_read, write: self.quorum_write }.check_sizes(self.copies(replicas))?;

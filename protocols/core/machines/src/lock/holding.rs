@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn a_claim_waits_for_every_conflicting_claim_before_it() {
         let lock = claimed(&[Shared, Shared, Exclusive, Shared, Shared, Exclusive]);
-        assert_eq!(ids(lock.blockers(OwnerId(1))), []);
+        assert_eq!(ids(lock.blockers(OwnerId(1))), [0; 0]);
         assert_eq!(ids(lock.blockers(OwnerId(3))), [1, 2]);
         assert_eq!(ids(lock.blockers(OwnerId(5))), [3]);
         assert_eq!(ids(lock.blockers(OwnerId(6))), [1, 2, 3, 4, 5]);
@@ -249,8 +249,8 @@ mod tests {
         assert_eq!(ids(lock.next_blocked(OwnerId(2))), [3]);
         assert_eq!(ids(lock.next_blocked(OwnerId(3))), [4, 5, 6]);
         assert_eq!(ids(lock.next_blocked(OwnerId(4))), [6]);
-        assert_eq!(ids(lock.next_blocked(OwnerId(7))), []);
-        assert_eq!(ids(lock.next_blocked(OwnerId(9))), []);
+        assert_eq!(ids(lock.next_blocked(OwnerId(7))), [0; 0]);
+        assert_eq!(ids(lock.next_blocked(OwnerId(9))), [0; 0]);
     }
 
     #[test]

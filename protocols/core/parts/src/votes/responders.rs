@@ -239,11 +239,11 @@ mod tests {
     fn all_answer_until_the_leader_is_known_and_once_an_answer_is_tentative() {
         let mut client = Client::new();
         client.receive(1, None, |answer| answer.moved(Some(NodeId(0))));
-        assert_eq!(client.round(30, TIMELY), []);
+        assert_eq!(client.round(30, TIMELY), [0; 0]);
         client.receive(2, None, |answer| answer.moved(Some(NodeId(0))));
         assert_eq!(client.round(30, TIMELY), [0, 3]);
         client.tentative_in = Some(Term(0));
-        assert_eq!(client.round(30, TIMELY), []);
+        assert_eq!(client.round(30, TIMELY), [0; 0]);
     }
 
     #[test]
