@@ -16,16 +16,15 @@ const HISTORY: &str = r#"{"process": 0, "type": "invoke", "f": "put", "key": "é
 "#;
 const ROWS: &str =
     "0\t:invoke\t:write\t\"é\"\n0\t:ok\t:write\t\"é\"\n0\t:invoke\t:read\tnil\n0\t:ok\t:read\t\"è\"\n";
-const CELLS: &str = "bench/tests/samples/runs/requests";
+const CELLS: &str =
+    "bench/tests/samples/runs/requests/ae4ed6939ce2/20261225T022608Z-365da005-fe4ddb/cells.csv";
 
 /// The name of a file, its text, and a command whose output depends on it. Each text has a character outside ASCII. Where a comment
 /// comes first, a reader that missed the line ends would take the whole file for that comment.
 fn readers() -> Vec<(&'static str, String, &'static str)> {
-    let stored = |path: std::path::PathBuf| fs::read_to_string(path).unwrap();
-    let run = qlab_report::Run::read_all(&in_repository("bench/tests/samples")).unwrap();
-    let run = run.iter().find(|run| run.dir.starts_with(in_repository(CELLS))).unwrap();
-    let cells = stored(run.dir.join("cells.csv")).replace(",raft,", ",räft,");
-    let costs = stored(in_repository("bench/tests/releases/later/costs.csv")).replace(",raft,", ",räft,");
+    let stored = |path| fs::read_to_string(in_repository(path)).unwrap();
+    let cells = stored(CELLS).replace("clients/", "cliénts/");
+    let costs = stored("bench/tests/releases/later/costs.csv").replace(",raft,", ",räft,");
     let sites = "run --dry-run --json --replicas 2 --sites a+b --distances";
     vec![
         (
@@ -57,7 +56,7 @@ fn readers() -> Vec<(&'static str, String, &'static str)> {
         ),
         ("history.jsonl", HISTORY.into(), "check --model kv"),
         ("history.txt", ROWS.into(), "check --model register"),
-        ("table.csv", cells, "report"),
+        ("table.csv", cells, "compare --json table.csv"),
         ("costs.csv", costs, "compare --json --costs costs.csv"),
     ]
 }

@@ -256,12 +256,12 @@ fn list(elements: Option<Forms<'_>>, depth: usize) -> Result<Value, String> {
 
 /// The content of a string. Both formats use the same escapes.
 fn text(form: &[u8]) -> Result<String, String> {
-    serde_json::from_slice(form)
-        .map_err(|_| format!("{} is not a valid string", String::from_utf8_lossy(form)))
+    let form = utf8(form)?;
+    serde_json::from_str(form).map_err(|_| format!("{form} is not a valid string"))
 }
 
 fn utf8(bytes: &[u8]) -> Result<&str, String> {
-    str::from_utf8(bytes).map_err(|_| "it is not UTF-8 text".to_owned())
+    str::from_utf8(bytes).map_err(|_| "it is not UTF-8 text: save the file as UTF-8".to_owned())
 }
 
 #[cfg(test)]
