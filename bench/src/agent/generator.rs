@@ -298,7 +298,6 @@ impl Load {
             }
             Some(of_groups) => {
                 let mut voting = Voting::start(endpoint, of_groups, self.connections, reach)?;
-                voting.introduce_sessions();
                 if self.failover.has_keepalive {
                     voting.keep_alive();
                 }

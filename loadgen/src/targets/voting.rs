@@ -4,9 +4,10 @@
 //! them, a read goes to all of them, without a proof. Any other request goes to the primary that the replicas named last,
 //! followed by a proof of the client's identity. If no answer comes, the driver sends a probe, to all replicas; then the
 //! backups watch the primary (Castro and Liskov, OSDI '99, §4.1). New commands still go to the primary alone: backups would
-//! relay them, which multiplies the work of a cluster that is only slow. The first request of a session goes to
-//! all replicas, so that each knows which generator awaits its answers. The laboratory's backups get an
-//! introduction in its place.
+//! relay them, which multiplies the work of a cluster that is only slow.
+//!
+//! Backups get an introduction in place of the first request of a session, so that each knows which generator awaits its answers. Each
+//! replica is asked for its primary when it connects.
 //! Answers of all bundles are counted together, because a replica may answer over any of them.
 //!
 //! Replicas that lead in turn name no primary. Every request then goes to all of them, and a change of the leader sends nothing again.
@@ -67,8 +68,6 @@ pub struct Voting<P> {
     /// Events for the driver.
     output: Vec<Event>,
     agreed: Vec<Bytes>,
-    /// Whether the replicas understand an [`Introduction`] and a subscription.
-    introduces: bool,
 }
 
 #[derive(Debug)]
@@ -173,19 +172,12 @@ impl<P: Prove> Voting<P> {
             received: Vec::new(),
             output: Vec::new(),
             agreed: Vec::new(),
-            introduces: false,
         })
     }
 
     /// Leaves a replica that acknowledges nothing, without waiting for a timeout.
     pub fn keep_alive(&mut self) {
         self.links.connections.keep_alive();
-    }
-
-    /// Sends backups an [`Introduction`] in place of the first request of a session, and asks each replica for
-    /// its primary when it connects.
-    pub const fn introduce_sessions(&mut self) {
-        self.introduces = true;
     }
 
     /// Lets all but f + 1 replicas withhold their answers under load.
@@ -253,7 +245,7 @@ impl<P: Prove> Voting<P> {
         let bundle = &mut self.bundles[link];
         bundle.has_bypassed |= !bundle.connected[primary] && !batch.opens_session();
         let carrier = if bundle.connected[primary] { link } else { other_link? };
-        if is_for_all || !self.introduces && !new_sessions.is_empty() {
+        if is_for_all {
             return None;
         }
         for session in new_sessions {
@@ -289,9 +281,7 @@ impl<P: Prove> Voting<P> {
             bundle.has_bypassed = false;
             self.output.push(Event::Up { link });
         }
-        if self.introduces {
-            self.links.connections.subscribe(link * self.replicas.len() + place);
-        }
+        self.links.connections.subscribe(link * self.replicas.len() + place);
         if self.by_group[self.groups.of_number(link)].withholding.contains(self.replicas[place]) {
             self.order(link, place, Delivery::Withhold);
         }

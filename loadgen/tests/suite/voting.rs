@@ -61,7 +61,6 @@ struct State {
     /// A replica that is to stop.
     stopping: Option<u16>,
     chooses_responders: bool,
-    introduces_sessions: bool,
     /// A replica that gives no results.
     mute: Option<u16>,
     /// Frames with results that were sent at once.
@@ -121,6 +120,7 @@ impl State {
                 if let Some(Introduction(session)) = Introduction::of_frame(&frame) =>
             {
                 replica.routes.insert(session, from);
+                self.introduced.insert(session);
             }
             // A subscription.
             Arrival::Client { from, frame } if frame.is_empty() => {
@@ -247,9 +247,6 @@ fn execute(spec: Spec, prepare: fn(&mut State), observe: fn(Moment, &mut State))
         if cluster.0.lock().unwrap().chooses_responders {
             target.choose_responders();
         }
-        if cluster.0.lock().unwrap().introduces_sessions {
-            target.introduce_sessions();
-        }
         let observe = |moment, _| observe(moment, &mut cluster.0.lock().unwrap());
         let outcome = run(target, &spec, None, observe, pending()).await.unwrap();
         (outcome, std::mem::take(&mut *cluster.0.lock().unwrap()))
@@ -299,7 +296,7 @@ fn requests_to_a_silent_primary_go_to_all_replicas_and_then_to_the_next_primary(
 fn a_silent_primary_that_closes_its_connections_in_turn_is_replaced() {
     let (outcome, _) = execute(
         spec("open:2000"),
-        |state| state.introduces_sessions = true,
+        |_| {},
         |moment, state| match moment {
             Moment::MeasureStart => (state.is_silent, state.closes_at_ns) = (true, Some(0)),
             Moment::MeasureEnd => assert_eq!(state.primary, 2, "the silent primary was not replaced"),
@@ -313,7 +310,7 @@ fn a_silent_primary_that_closes_its_connections_in_turn_is_replaced() {
 fn connections_that_are_replaced_while_the_primary_answers_cause_no_timeout() {
     let (outcome, _) = execute(
         spec("open:2000"),
-        |state| state.introduces_sessions = true,
+        |_| {},
         |moment, state| {
             if moment == Moment::MeasureStart {
                 state.closes_at_ns = Some(0);
