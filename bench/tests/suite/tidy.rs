@@ -47,11 +47,20 @@ const MODULE_FOLDERS: [(&str, &[&str]); 2] = [
 ];
 
 /// Packages, each with a module whose children import each other in no cycle.
-const WITHOUT_CYCLES: [(&str, &[&str]); 4] = [
-    ("bench", &["run"]),
-    ("bench/report", &["tables"]),
-    ("loadgen", &["run"]),
-    ("protocols/runtime/host", &[]),
+const WITHOUT_CYCLES: [(&str, &[&str]); 3] =
+    [("bench", &["run"]), ("bench/report", &["tables"]), ("protocols/runtime/host", &[])];
+
+/// Packages in which that holds for the children of every module.
+const PACKAGES_WITHOUT_CYCLES: [&str; 9] = [
+    "bench/benchmarks/cores",
+    "bench/benchmarks/peers",
+    "bench/probes",
+    "bench/studies",
+    "bench/workloads",
+    "loadgen",
+    "loadgen/products",
+    "protocols/runtime/input",
+    "protocols/simulation/checker",
 ];
 
 /// The crate or the adapter of each system.
@@ -92,6 +101,12 @@ const NAMES_AS_DATA: &[(&str, &str, &str)] = &[
     ("bench/src/plan.rs", "gossip clock", "names of plans"),
     ("loadgen/products/src/contact.rs", "valkey", "a scheme of URLs"),
 ];
+
+/// Files that may have items with `doc(hidden)`, each with the macro that needs them in other crates.
+const HIDDEN_FOR_MACROS: &[(&str, &str)] = &[("protocols/core/kernel/src/fields.rs", "wire!")];
+
+/// Names that say who may use a module, but not what it holds.
+const NAMES_WITHOUT_SUBJECT: [&str; 3] = ["compat", "internal", "extras"];
 
 const LICENCES: [&str; 2] = ["LICENSE-APACHE", "LICENSE-MIT"];
 
@@ -143,7 +158,7 @@ fn crates_and_their_tests_form_no_circle() {
 fn no_module_imports_from_a_higher_folder() {
     let mut faults = Vec::new();
     for (folder, order) in MODULE_FOLDERS {
-        let package = PACKAGES.iter().find(|package| package.folder == folder).unwrap();
+        let package = package_in(folder);
         let height = |path: &[String]| {
             order
                 .iter()
@@ -177,20 +192,42 @@ fn no_module_imports_from_a_higher_folder() {
     );
 }
 
-#[test]
-fn sibling_modules_import_each_other_in_no_cycle() {
-    let mut faults = Vec::new();
-    for (folder, parent) in WITHOUT_CYCLES {
-        let package = PACKAGES.iter().find(|package| package.folder == folder).unwrap();
-        let child =
-            |path: &[String]| path.get(parent.len()).filter(|_| path[..parent.len()] == *parent).cloned();
-        let mut imports = BTreeSet::new();
-        for (path, module) in &package.modules {
-            for home in module.paths.iter().flat_map(|import| package.homes(path, import)) {
-                imports.extend(child(path).zip(child(&home)).filter(|(from, to)| from != to));
+fn package_in(folder: &str) -> &'static Package {
+    PACKAGES.iter().find(|package| package.folder == folder).unwrap()
+}
+
+/// Each child of a module with each sibling that it imports.
+fn imports_among_children(package: &Package, parent: &[String]) -> BTreeSet<(String, String)> {
+    let child = |path: &[String]| path.strip_prefix(parent)?.first().cloned();
+    let mut imports = BTreeSet::new();
+    for (path, module) in &package.modules {
+        let Some(from) = child(path) else { continue };
+        for home in module.paths.iter().flat_map(|import| package.homes(path, import)) {
+            if let Some(to) = child(&home).filter(|to| *to != from) {
+                imports.insert((from.clone(), to));
             }
         }
-        assert!(!imports.is_empty(), "{folder} has no imports in {parent:?}");
+    }
+    imports
+}
+
+#[test]
+fn sibling_modules_import_each_other_in_no_cycle() {
+    let mut parents = Vec::new();
+    for (folder, parent) in WITHOUT_CYCLES {
+        let parent: Vec<String> = parent.iter().map(|name| (*name).to_owned()).collect();
+        assert!(
+            !imports_among_children(package_in(folder), &parent).is_empty(),
+            "{folder} has no imports in {parent:?}"
+        );
+        parents.push((folder, parent));
+    }
+    for folder in PACKAGES_WITHOUT_CYCLES {
+        parents.extend(package_in(folder).modules.keys().map(|parent| (folder, parent.clone())));
+    }
+    let mut faults = Vec::new();
+    for (folder, parent) in parents {
+        let mut imports = imports_among_children(package_in(folder), &parent);
         // Remove the imports at the ends of chains, until only cycles are left.
         loop {
             let (importing, imported): (BTreeSet<_>, BTreeSet<_>) = imports.iter().cloned().unzip();
@@ -200,11 +237,11 @@ fn sibling_modules_import_each_other_in_no_cycle() {
                 break;
             }
         }
-        faults.extend(imports.iter().map(|(from, to)| format!("{folder}: {from} imports {to}")));
+        faults.extend(imports.iter().map(|(from, to)| format!("{folder}, {parent:?}: {from} imports {to}")));
     }
     assert_none(
         faults,
-        "These imports form a cycle in a module of WITHOUT_CYCLES. Move what is shared to a module of its own.",
+        "These imports form a cycle within WITHOUT_CYCLES or PACKAGES_WITHOUT_CYCLES. Move what is shared to a module of its own.",
     );
 }
 
@@ -234,6 +271,36 @@ fn only_its_own_crate_or_adapter_has_the_name_of_a_system() {
     assert_none(
         excepted.difference(&found).map(|(file, name)| format!("{file} does not have {name:?}")),
         "Remove the name from NAMES_AS_DATA.",
+    );
+}
+
+#[test]
+fn no_item_is_hidden_unless_a_macro_needs_it() {
+    let modules = PACKAGES.iter().flat_map(|package| package.modules.values());
+    let found: BTreeSet<&str> =
+        modules.filter(|module| module.hides_items).map(|module| &module.file[..]).collect();
+    let excepted: BTreeSet<&str> = HIDDEN_FOR_MACROS.iter().map(|(file, _)| *file).collect();
+    assert_none(
+        found.difference(&excepted).map(|file| format!("{file} has doc(hidden)")),
+        "Make the item private, or public with documentation. If a macro needs it, add the file to HIDDEN_FOR_MACROS.",
+    );
+    assert_none(
+        excepted.difference(&found).map(|file| format!("{file} hides no item")),
+        "Remove the file from HIDDEN_FOR_MACROS.",
+    );
+}
+
+#[test]
+fn every_module_is_named_for_its_subject() {
+    let mut faults = Vec::new();
+    for (path, module) in PACKAGES.iter().flat_map(|package| &package.modules) {
+        if let Some(name) = path.last().filter(|name| NAMES_WITHOUT_SUBJECT.contains(&name.as_str())) {
+            faults.push(format!("{} has the module {name}", module.file));
+        }
+    }
+    assert_none(
+        faults,
+        "No module has one of NAMES_WITHOUT_SUBJECT. Move each item to the module of its subject, and new data into the type where it belongs.",
     );
 }
 

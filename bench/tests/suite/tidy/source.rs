@@ -36,6 +36,8 @@ pub(super) struct Module {
     /// Those that begin with `crate` or `super`, in imports and elsewhere.
     pub paths: BTreeSet<Segments>,
     pub names: Names,
+    /// Whether it has the attribute `doc(hidden)`.
+    pub hides_items: bool,
 }
 
 pub(super) fn manifest(folder: &str) -> toml::Table {
@@ -110,6 +112,9 @@ impl Package {
                 },
                 TokenTree::Ident(word) => match (&word.to_string()[..], after) {
                     ("fn", [TokenTree::Ident(_), ..]) => is_in_function = true,
+                    ("doc", [TokenTree::Group(how), ..]) if how.to_string() == "(hidden)" => {
+                        self.module(path).hides_items = true;
+                    }
                     ("crate" | "super", [colon, ..]) if is(colon, ':') => {
                         self.module(path).paths.extend(paths(rest));
                         // The path is taken whole, with any further `super`.
