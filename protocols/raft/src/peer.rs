@@ -5,6 +5,7 @@ use std::time::Duration;
 use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, Index, NodeId, Term, Time, mutant};
 use qlab_parts::handover::Follower;
+use qlab_parts::snapshot_sender::{BatchLimits, SnapshotSender};
 use qlab_parts::window::{LossCheck, Sent};
 use qlab_parts::{Snapshot, Window};
 
@@ -41,7 +42,7 @@ pub(crate) struct Peer {
     pub(crate) last_message_at: Time,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 enum Phase {
     /// The last matching index is not known. The leader sends one `Append` at a time.
     Probe { is_sent: bool },
@@ -52,20 +53,15 @@ enum Phase {
 }
 
 /// A snapshot that is being sent to a follower.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 struct Sending {
-    snapshot: Snapshot,
-    sent_bytes: u64,
-    /// Bytes that the follower reports as received.
-    have_bytes: u64,
+    sender: SnapshotSender,
     /// When the transfer began, and [`Log::put_bytes`] then.
     began: (Time, u64),
 }
 
 /// How long the leader keeps a snapshot for a follower that sends no messages, in multiples of `election_timeout_max`.
 const SNAPSHOT_TIMEOUTS: u32 = 10;
-/// Snapshot chunks in flight to one follower, at most.
-const SNAPSHOT_CHUNKS_IN_FLIGHT: Knob = Knob { usual: 8, tiny: 2 };
 /// Entries in flight to a learner, at least. It must receive old entries much faster than the leader appends new ones.
 const LEARNER_WINDOW_ENTRIES: Knob = Knob { usual: 64, tiny: 4 };
 
@@ -118,19 +114,14 @@ impl Peer {
 
     /// Whether the follower needs a snapshot that the state machine has not made yet.
     pub(crate) fn waits_for_snapshot(&self) -> bool {
-        self.phase == Phase::Snapshot(None)
+        matches!(self.phase, Phase::Snapshot(None))
     }
 
     /// Starts to send `snapshot`.
     pub(crate) fn start_snapshot(&mut self, now: Time, snapshot: &Snapshot, log: &Log) {
         let began = (now, log.put_bytes());
         self.snapshot_sent = Some((snapshot.index, snapshot.image.len()));
-        self.phase = Phase::Snapshot(Some(Sending {
-            snapshot: snapshot.clone(),
-            sent_bytes: 0,
-            have_bytes: 0,
-            began,
-        }));
+        self.phase = Phase::Snapshot(Some(Sending { sender: SnapshotSender::new(snapshot.clone()), began }));
         self.window.progress_at = now;
     }
 
@@ -206,23 +197,24 @@ impl Peer {
         view.memberships.latest().learners.contains(self.node)
     }
 
-    /// Sends the next chunks of the snapshot to this follower.
-    pub(crate) fn send_snapshot(&mut self, view: &View<'_>, effects: &mut Effects<Raft>) {
+    /// Sends the next chunks of the snapshot to this follower. They are not paced while clients wait for a handover.
+    pub(crate) fn send_snapshot(&mut self, view: &View<'_>, is_paced: bool, effects: &mut Effects<Raft>) {
         let is_learner = self.is_learner(view);
         let Phase::Snapshot(sending) = &mut self.phase else { return };
         if self.last_message_at + view.config.election_timeout_max * SNAPSHOT_TIMEOUTS < view.now {
             // Otherwise the snapshot would keep the old state in memory for as long as the follower is unreachable.
             *sending = None;
         }
-        let Some(Sending { snapshot, sent_bytes, have_bytes, began }) = sending else { return };
-        let chunk_bytes = view.config.snapshot_chunk_bytes;
-        let until = have_bytes.saturating_add(SNAPSHOT_CHUNKS_IN_FLIGHT.get() as u64 * chunk_bytes as u64);
-        let until = if is_learner { until.min(view.bytes_for_learner(*began)) } else { until };
-        while *sent_bytes == 0 || *sent_bytes < until.min(snapshot.image.len()) {
-            let chunk = snapshot.chunk(*sent_bytes, chunk_bytes);
-            *sent_bytes = chunk.end().max(1);
+        let Some(Sending { sender, began }) = sending else { return };
+        let limits = BatchLimits {
+            chunk_bytes: view.config.snapshot_chunk_bytes,
+            is_paced,
+            offset_limit: is_learner.then(|| view.bytes_for_learner(*began)),
+        };
+        for chunk in sender.next_batch(view.now, limits) {
             self.window.note_sent(view.now);
-            let membership = view.memberships.at(snapshot.index);
+            self.window.progress_at = view.now;
+            let membership = view.memberships.at(chunk.index);
             // Early: the snapshot holds only committed entries, and the follower acknowledges it only once it is durable there.
             effects.send_early(self.node, Message::Install { term: view.term, chunk, membership });
         }
@@ -237,7 +229,7 @@ impl Peer {
         self.next = self.next.max(matched.next());
         match &self.phase {
             Phase::Stream => {}
-            Phase::Snapshot(Some(sending)) if matched < sending.snapshot.index => {}
+            Phase::Snapshot(Some(sending)) if matched < sending.sender.snapshot().index => {}
             Phase::Probe { .. } | Phase::Snapshot(_) => {
                 self.window.retain(|_| false);
                 self.next = matched.next();
@@ -272,8 +264,7 @@ impl Peer {
     }
 
     pub(crate) fn on_heartbeat_reply(&mut self, round: u64, received: Index, check: &LossCheck<'_>) {
-        let now = check.now;
-        if !self.window.hear(now, round, received) {
+        if !self.window.hear(check.now, round, received) {
             return;
         }
         mutant!(RECEIVED_IS_DURABLE, { self.on_matched(received) });
@@ -298,32 +289,25 @@ impl Peer {
             }
             Phase::Probe { .. } | Phase::Stream => {}
             // The follower has installed the snapshot, and only its acknowledgement was lost.
-            Phase::Snapshot(Some(sending)) if received >= sending.snapshot.index => {
+            Phase::Snapshot(Some(sending)) if received >= sending.sender.snapshot().index => {
                 self.next = received.next();
                 self.window.retain(|_| false);
                 self.phase = Phase::Probe { is_sent: false };
             }
-            Phase::Snapshot(Some(sending)) if stalled => {
-                sending.sent_bytes = sending.have_bytes;
-                self.window.progress_at = now;
-            }
+            Phase::Snapshot(Some(sending)) if stalled => sending.sender.lose(),
             Phase::Snapshot(_) => {}
         }
     }
 
     pub(crate) fn on_install_reply(&mut self, now: Time, index: Index, have_bytes: u64) {
-        if let Phase::Snapshot(Some(sending)) = &mut self.phase
-            && sending.snapshot.index == index
-            && have_bytes < sending.snapshot.image.len()
+        if let Phase::Snapshot(Some(Sending { sender, .. })) = &mut self.phase
+            && sender.snapshot().index == index
+            && have_bytes < sender.snapshot().image.len()
         {
-            mutant!(UNSENT_CHUNKS if have_bytes > sending.sent_bytes, { return });
-            if have_bytes > sending.have_bytes {
+            mutant!(UNSENT_CHUNKS if have_bytes > sender.sent_bytes(), { return });
+            if sender.note_report(now, have_bytes) {
                 self.window.progress_at = now;
             }
-            // `have_bytes` falls if the follower has restarted. It exceeds `sent_bytes` if an earlier leader, or this one in an
-            // earlier term, has sent part of the same snapshot. The transfer continues from there.
-            sending.have_bytes = have_bytes;
-            sending.sent_bytes = sending.sent_bytes.max(have_bytes);
         }
     }
 

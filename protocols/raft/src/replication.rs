@@ -129,7 +129,7 @@ impl Raft {
                 effects.send_early(peer.node, Message::Heartbeat { term: self.term, round, commit });
             }
             peer.send_entries(&view, effects);
-            peer.send_snapshot(&view, effects);
+            peer.send_snapshot(&view, !leader.handover.is_active(), effects);
         }
         self.ask_successor(now, is_heartbeat_due, effects);
     }

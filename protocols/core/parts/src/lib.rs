@@ -12,6 +12,7 @@
 //! | [`window`] | entries in flight to a follower |
 //! | [`handover`] | leadership transfer while clients write |
 //! | [`snapshot`] | snapshots, cut into chunks and reassembled |
+//! | [`snapshot_sender`] | sends a snapshot to a peer |
 //! | [`images`] | when to take a snapshot, and how fast to write it |
 //! | [`table`] | a hash table that grows without a long pause |
 //! | [`rewriting`] | when to rewrite a table in the journal, and how fast |
@@ -61,6 +62,7 @@ pub mod shared_table;
 mod silent;
 pub mod slow_link;
 pub mod snapshot;
+pub mod snapshot_sender;
 pub mod steps;
 pub mod stream_window;
 pub mod table;

@@ -3,7 +3,7 @@
 //! One answer is in flight to a replica at a time, and the next question acknowledges it. While there is a
 //! leader, an answer is one batch of a [`BulkWindow`], because it shares a link with the requests of clients.
 //! Without a leader, and while one hands over, clients wait for the replica that asks. Answers are then as
-//! large as the configuration allows.
+//! large as the configuration allows. A [`SnapshotSender`] makes the answers that have chunks.
 //!
 //! A question that acknowledges less than the last answer reports a gap. It is ignored while that answer is
 //! under way, and otherwise answered from the gap on.
@@ -24,6 +24,7 @@ use qlab_kernel::path::Fate;
 use qlab_kernel::{Effects, Index, NodeId, Time};
 use qlab_parts::Snapshot;
 use qlab_parts::bulk_window::BulkWindow;
+use qlab_parts::snapshot_sender::{BatchLimits, SnapshotSender};
 
 use super::message::Message;
 use super::stream::Stream;
@@ -36,8 +37,6 @@ const ANSWER_SLOTS: Knob = Knob { usual: 256, tiny: 3 };
 /// From this number of slots on, an answer ends once its values reach `window_bytes`. Otherwise a small
 /// window would cost a round trip for each slot, during which an elected replica that is behind cannot lead.
 pub(crate) const ANSWER_SLOTS_MIN: usize = 8;
-/// Maximum number of snapshot chunks in one answer.
-const ANSWER_CHUNKS: Knob = Knob { usual: 8, tiny: 2 };
 
 /// The replicas that have asked this one for chosen values.
 #[derive(Debug, Default)]
@@ -54,10 +53,10 @@ struct Learner {
     progress: (Index, u64),
     needs_snapshot: bool,
     /// `None` until the state machine has made one.
-    snapshot: Option<Snapshot>,
+    sender: Option<SnapshotSender>,
+    /// The window for answers with slots, and the last slot in the last of these.
     window: BulkWindow,
-    /// The last slot in the last answer. If that had chunks, also the offset at which they ended.
-    answered: (Index, Option<u64>),
+    answered: Index,
 }
 
 impl CatchUp {
@@ -70,7 +69,7 @@ impl CatchUp {
 
     /// The snapshots that are being sent.
     pub(super) fn sent_snapshots(&self) -> impl Iterator<Item = &Snapshot> {
-        self.learners.values().filter_map(|learner| learner.snapshot.as_ref())
+        self.learners.values().filter_map(|learner| learner.sender.as_ref()).map(SnapshotSender::snapshot)
     }
 
     fn learner(&mut self, node: NodeId) -> &mut Learner {
@@ -80,13 +79,7 @@ impl CatchUp {
 
 impl Learner {
     const fn waits_for_snapshot(&self) -> bool {
-        self.needs_snapshot && self.snapshot.is_none()
-    }
-
-    /// Whether it has all of the last answer, if it asks for the slots from `first` on.
-    fn has_answer(&self, first: Index) -> bool {
-        let ((last, end), (image, have_bytes)) = (self.answered, self.progress);
-        first > last || (image == last && end.is_some_and(|end| have_bytes >= end))
+        self.needs_snapshot && self.sender.is_none()
     }
 }
 
@@ -103,7 +96,7 @@ impl MultiPaxos {
         let learner = self.catch_up.learner(from);
         (learner.asked_at, learner.progress) = (now, progress);
         if let Some(sent_at) = learner.window.sent_at() {
-            if learner.has_answer(first) {
+            if first > learner.answered {
                 learner.window.acknowledge(now);
             } else if effects.path(from).fate(sent_at) == Fate::UnderWay {
                 return;
@@ -111,13 +104,15 @@ impl MultiPaxos {
                 learner.window.lose();
             }
         }
+        // A snapshot is useless to a replica that has learned all slots that it covers.
+        if let Some(sender) = learner.sender.take_if(|sender| sender.snapshot().index < first) {
+            learner.window = sender.finish(now);
+        }
         learner.needs_snapshot = first <= self.slots.base();
         if learner.needs_snapshot {
-            // A snapshot is useless to a replica that has learned more slots than it covers.
-            learner.snapshot.take_if(|snapshot| snapshot.index < first);
             self.send_snapshot(now, from, effects);
         } else {
-            learner.snapshot = None;
+            learner.sender = None;
             if !self.stream(from).is_some_and(|stream| stream.window.is_under_way(first, effects.path(from)))
             {
                 self.send_slots(now, from, first, effects);
@@ -131,7 +126,7 @@ impl MultiPaxos {
             if let Some(learner) = self.catch_up.learners.get_mut(&peer)
                 && learner.waits_for_snapshot()
             {
-                learner.snapshot = Some(snapshot.clone());
+                learner.sender = Some(SnapshotSender::new(snapshot.clone()));
                 self.send_snapshot(now, peer, effects);
             }
         }
@@ -145,7 +140,7 @@ impl MultiPaxos {
             let batch = self.slots.batch(index);
             bytes += batch.len();
             learner.window.push(now, batch.len());
-            learner.answered = (index, None);
+            learner.answered = index;
             let is_full = count == ANSWER_SLOTS.get()
                 || (count >= ANSWER_SLOTS_MIN && bytes >= self.config.window_bytes)
                 || (is_paced && !learner.window.has_room());
@@ -164,19 +159,18 @@ impl MultiPaxos {
     fn send_snapshot(&mut self, now: Time, to: NodeId, effects: &mut Effects<Self>) {
         let is_paced = self.has_serving_leader();
         let learner = self.catch_up.learner(to);
-        let Some(snapshot) = &learner.snapshot else { return };
+        let Some(sender) = &mut learner.sender else { return };
         let (image, have_bytes) = learner.progress;
-        let offset = if snapshot.index == image { have_bytes } else { 0 };
-        for (count, chunk) in (1..).zip(snapshot.chunks_from(offset, self.config.snapshot_chunk_bytes)) {
-            learner.window.push(now, chunk.bytes.len());
-            learner.answered = (snapshot.index, Some(chunk.end()));
-            let is_full = count == ANSWER_CHUNKS.get() || (is_paced && !learner.window.has_room());
-            let last = is_full || chunk.is_last();
+        sender.note_report(now, if sender.snapshot().index == image { have_bytes } else { 0 });
+        if sender.sent_at().is_some_and(|sent_at| effects.path(to).fate(sent_at) != Fate::UnderWay) {
+            sender.lose();
+        }
+        let limits =
+            BatchLimits { chunk_bytes: self.config.snapshot_chunk_bytes, is_paced, offset_limit: None };
+        let mut chunks = sender.next_batch(now, limits).into_iter();
+        while let Some(chunk) = chunks.next() {
             // Early: the snapshot holds only chosen values.
-            effects.send_early(to, Message::Image { chunk, last });
-            if last {
-                return;
-            }
+            effects.send_early(to, Message::Image { chunk, last: chunks.len() == 0 });
         }
     }
 
