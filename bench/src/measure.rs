@@ -22,6 +22,7 @@
 
 mod busiest;
 pub mod conditions;
+mod continuous;
 pub mod effects;
 mod evidence;
 pub mod expected;

@@ -14,7 +14,7 @@ mod blueprint;
 mod bottleneck;
 mod handicap;
 mod machine;
-mod reader;
+
 mod what_if;
 
 use std::net::Ipv4Addr;

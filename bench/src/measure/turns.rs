@@ -3,7 +3,6 @@
 //! A closed loop begins a turn with empty queues, and all its operations count, over the time until the last answer. An open loop has a
 //! margin of load before its window, for the cold caches, and the window goes on while the system stalls.
 
-pub(crate) mod continuous;
 mod deferred;
 mod here;
 
@@ -18,9 +17,9 @@ use qlab_loadgen::run::{Moment, Spec};
 use qlab_report::internal::{Noise, Server, Turn};
 use serde::{Deserialize, Serialize};
 
-use self::continuous::Disagreement;
 use self::deferred::Deferred;
 use self::here::Here;
+use super::continuous::{self, Disagreement};
 use super::generators::{Generators, Loaded, Offering, WATCH_INTERVAL};
 use super::saturation::Saturation;
 use super::watcher::Watcher;

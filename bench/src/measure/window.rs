@@ -5,9 +5,9 @@ use std::time::Duration;
 use qlab_loadgen::run::Spec;
 use qlab_report::internal::{Server, Turn};
 
+use super::continuous::Disagreement;
 use super::generators::{Generators, Loaded, drive, idle};
 use super::saturation::Saturation;
-use super::turns::continuous::Disagreement;
 use super::watcher::Watcher;
 use crate::cluster::Cluster;
 use crate::cluster::used::Used;

@@ -2,13 +2,16 @@
 //!
 //! What a file leaves out comes from a calibration. The completed file is the whole model.
 
+mod reader;
+
 use std::path::Path;
 use std::time::Duration;
 
 use qlab_timed::calibration::{Processor, Work};
 
+use self::reader::Reader;
 use super::machine::{Machine, StatedDisk, quoted, quoted_time};
-use super::reader::Reader;
+
 use crate::common::calibration::{Calibration, Parts};
 use crate::common::files::{is_path, read_file};
 use crate::plan::{Distances, Point, Sites};

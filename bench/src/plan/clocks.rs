@@ -2,23 +2,12 @@
 
 use qlab_host::clock::Oscillator;
 use qlab_host::control::Order;
-use qlab_report::Durability;
+
 use serde::Deserialize;
 
 use super::scalar::SERIES_SEPARATOR;
-use super::subject::Adapter;
-use super::{Kind, Point, Subject, System, in_range};
 
-pub(super) const ADAPTER: Adapter = Adapter {
-    system: System::CLOCKS,
-    read: |options| options.try_into().map(Subject::Clocks),
-    choose_defaults: |point, is_unset, _| {
-        // Clocks have nothing to keep.
-        if is_unset("durability") {
-            point.durability = Durability::Memory;
-        }
-    },
-};
+use super::{Kind, Point, in_range};
 
 /// Most microseconds by which an oscillator can be off: a day.
 const AHEAD_US_MAX: f64 = 86_400e6;

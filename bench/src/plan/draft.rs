@@ -19,19 +19,14 @@ use self::expansion::{SIZES, Surroundings};
 use self::reader::Reader;
 use super::groups::GROUPS_MAX;
 use super::keys::{
-    MEASURE_LENGTH_KEY, PERCENT_KEYS, REPLICAS_MAX, ROUNDS_MAX_KEY, TURN_LENGTH_KEY, WARMUP_LENGTH_KEY,
+    MEASURE_LENGTH_KEY, MEASURE_MIN, PERCENT_KEYS, REPLICAS_MAX, ROUNDS_MAX, ROUNDS_MAX_KEY, TURN_LENGTH_KEY,
+    TURN_MIN, WARMUP_LENGTH_KEY, duration,
 };
 use super::point::option_table;
-use super::{Plan, Point, Preset, Scalar, Subject, System, TIME_MAX, earlier};
+use super::{Plan, Point, Preset, Scalar, Subject, System, earlier};
 
-/// Highest number of rounds of a plan.
-pub(super) const ROUNDS_MAX: i64 = 100;
 /// Default duration of a measurement; longer where faults last longer.
 const MEASURE_DEFAULT: Duration = Duration::from_secs(5);
-/// The shortest measurement.
-pub(super) const MEASURE_MIN: Duration = Duration::from_millis(100);
-/// The shortest turn, and the one that a precision implies.
-pub(super) const TURN_MIN: Duration = Duration::from_millis(20);
 const TURN_DEFAULT: Duration = Duration::from_millis(200);
 /// The finest precision of a capacity: half of the widest step of a search.
 const CAPACITY_PRECISION_MIN: f64 = 0.08;
@@ -526,14 +521,6 @@ fn precision(value: &Scalar, points: &[Point]) -> Result<f64, String> {
         }
         share if share > 0.0 && share < 1.0 => Ok(share),
         _ => Err(format!("{text:?} is not between 0 and 100 %: write one like 5%")),
-    }
-}
-
-pub(super) fn duration(value: &Scalar, min: Duration) -> Result<Duration, String> {
-    let text = value.to_string();
-    match qlab_input::duration(&text)? {
-        time if (min..=TIME_MAX).contains(&time) => Ok(time),
-        _ => Err(format!("{text:?} is not a time from {} to 1h", qlab_input::written_duration(min))),
     }
 }
 

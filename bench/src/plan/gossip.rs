@@ -13,8 +13,7 @@ use qlab_loadgen::keys::KeyDistribution;
 use qlab_loadgen::values::ValueSizes;
 use serde::Deserialize;
 
-use super::subject::{Adapter, IsUnset};
-use super::{Kind, Load, Point, Subject, System, in_range};
+use super::{Kind, Load, Point, Subject, in_range};
 
 /// The parameters that a study has besides those of every system.
 pub(super) const STUDY_KEYS: [&str; 2] = ["value_bytes", "load"];
@@ -25,12 +24,6 @@ const UPDATE_BYTES: u32 = 32;
 const UPDATE_BYTES_MAX: u32 = 512;
 /// Highest number of updates per second in a study.
 const UPDATES_PER_S_MAX: f64 = 10_000.0;
-
-pub(super) const ADAPTER: Adapter = Adapter {
-    system: System::GOSSIP,
-    read: |options| options.try_into().map(Subject::Gossip),
-    choose_defaults,
-};
 
 /// The table `[cell.gossip]` of a plan.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -146,7 +139,7 @@ impl GossipSetup {
 }
 
 /// Makes the point a study if it can be one.
-fn choose_defaults(point: &mut Point, is_unset: IsUnset<'_>, is_only_store: bool) {
+pub(super) fn choose_defaults(point: &mut Point, is_unset: &dyn Fn(&str) -> bool, is_only_store: bool) {
     let load = if is_unset("load") { STUDY_LOAD } else { point.load };
     let update = ValueSizes::fixed(UPDATE_BYTES).ok().filter(|_| is_unset("value_bytes"));
     let values = update.unwrap_or_else(|| point.values.clone());

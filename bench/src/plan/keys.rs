@@ -6,13 +6,18 @@ use qlab_loadgen::mix::Mix;
 use qlab_report::{Durability, Verdict};
 use qlab_transport::internal::Congestion;
 
-use super::draft::{MEASURE_MIN, ROUNDS_MAX, TURN_MIN, duration};
 use super::groups::GROUPS_MAX;
 use super::point::NOT_IN_NAMES;
 use super::preset::{key_distribution, range, value_sizes};
 use super::size::CONNECTIONS_MAX;
-use super::{Load, Machine, Point, Preset, Random, Scalar, Sites, System};
+use super::{Load, Machine, Point, Preset, Random, Scalar, Sites, System, TIME_MAX};
 
+/// Highest number of rounds of a plan.
+pub(super) const ROUNDS_MAX: i64 = 100;
+/// The shortest measurement.
+pub(super) const MEASURE_MIN: Duration = Duration::from_millis(100);
+/// The shortest turn, and the one that a precision implies.
+pub(super) const TURN_MIN: Duration = Duration::from_millis(20);
 /// Highest number of replicas of one system.
 pub(super) const REPLICAS_MAX: i64 = 63;
 /// The key that gives the number of replicas by the faults that they tolerate.
@@ -190,4 +195,12 @@ fn switch_value(value: &Scalar) -> Result<String, String> {
         ));
     }
     Ok(text)
+}
+
+pub(super) fn duration(value: &Scalar, min: Duration) -> Result<Duration, String> {
+    let text = value.to_string();
+    match qlab_input::duration(&text)? {
+        time if (min..=TIME_MAX).contains(&time) => Ok(time),
+        _ => Err(format!("{text:?} is not a time from {} to 1h", qlab_input::written_duration(min))),
+    }
 }

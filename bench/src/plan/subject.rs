@@ -1,22 +1,40 @@
-//! What is measured of a system: how it serves clients, and what its [`Adapter`] adds or puts in place of that.
+//! What is measured of a system: how it serves clients, and what its adapter adds or puts in place of that.
 
 use qlab_host::control::Order;
+use qlab_report::Durability;
 
-use super::{ClockSetup, GossipSetup, Point, System, clocks, gossip, outside};
+use super::{ClockSetup, GossipSetup, Point, System, gossip, outside};
 
 /// The systems whose cells have options for the laboratory beside those for the protocol.
-const ADAPTERS: [Adapter; 2] = [gossip::ADAPTER, clocks::ADAPTER];
+const ADAPTERS: [Adapter; 2] = [GOSSIP, CLOCKS];
+
+const GOSSIP: Adapter = Adapter {
+    system: System::GOSSIP,
+    read: |options| options.try_into().map(Subject::Gossip),
+    choose_defaults: gossip::choose_defaults,
+};
+
+const CLOCKS: Adapter = Adapter {
+    system: System::CLOCKS,
+    read: |options| options.try_into().map(Subject::Clocks),
+    choose_defaults: |point, is_unset, _| {
+        // Clocks have nothing to keep.
+        if is_unset("durability") {
+            point.durability = Durability::Memory;
+        }
+    },
+};
 
 /// Says whether a cell leaves a key unset.
-pub(super) type IsUnset<'a> = &'a dyn Fn(&str) -> bool;
+type IsUnset<'a> = &'a dyn Fn(&str) -> bool;
 
 /// What plans know of such a system.
-pub(super) struct Adapter {
-    pub(super) system: System,
+struct Adapter {
+    system: System,
     /// Reads its options.
-    pub(super) read: fn(toml::Table) -> Result<Subject, toml::de::Error>,
+    read: fn(toml::Table) -> Result<Subject, toml::de::Error>,
     /// Sets its defaults for the keys of a cell that are unset. The flag says whether all systems of the cell have adapters.
-    pub(super) choose_defaults: fn(&mut Point, IsUnset<'_>, bool),
+    choose_defaults: fn(&mut Point, IsUnset<'_>, bool),
 }
 
 fn adapter(system: &str) -> Option<Adapter> {

@@ -9,9 +9,9 @@ use qlab_timed::calibration::Work;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::blueprint::{Base, Blueprint};
-use super::machine::{TIME_MAX, time, whole_or_all, within};
+use super::{Base, Blueprint};
 use crate::common::files::toml_fault;
+use crate::model::machine::{TIME_MAX, time, whole_or_all, within};
 use crate::plan::{ClientSite, Distances, Sites};
 
 /// The keys of the top alone, and of a machine alone.
