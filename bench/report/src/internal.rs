@@ -6,7 +6,7 @@ pub use crate::analysis::{
     differences::Setup,
     disturbance::{Disturbance, noise_share},
     interval::{TurnFigure, paired_turns, ratio_of_rounds, ratio_of_turns},
-    quantity::{Better, Quantity, Round},
+    quantity::{Better, Quantity},
     selection::select,
 };
 pub use crate::format::{

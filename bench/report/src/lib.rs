@@ -32,6 +32,7 @@ mod tables;
 #[path = "../tests/common/mod.rs"]
 mod testing;
 
+pub use analysis::view::View;
 pub use analysis::{comparison, objective, ratios, rows};
 pub use format::activity::Activity;
 pub use format::campaign::Campaign;
@@ -65,7 +66,7 @@ pub mod campaign {
 
 /// Capacity: the highest rate at which a system keeps a latency objective. A rate passes if it meets no [`Obstacle`](capacity::Obstacle).
 pub mod capacity {
-    pub use crate::analysis::{capacity::*, objective::Objective};
+    pub use crate::analysis::{capacity::*, objective::Objective, view::verdicts_in_words};
     pub use crate::format::{cell::OBJECTIVE, place::SEARCH_PREFIX};
     pub use crate::tables::capacity::layout;
 }

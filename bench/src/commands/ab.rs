@@ -39,7 +39,8 @@ use std::{env, fs, thread};
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use indicatif::ProgressBar;
-use qlab_report::ratios::{Metric, floor_of};
+use qlab_report::internal::Quantity;
+use qlab_report::ratios::floor_of;
 use qlab_report::spread::Spread;
 use qlab_report::statistics::DIFFERENCES_MAX;
 use qlab_report::{Cell, Output};
@@ -336,7 +337,7 @@ fn report(decision: &Decision, rounds: &Rounds) -> String {
     if decision.figures.is_empty() {
         return answer;
     }
-    let floors = rounds.together.iter().filter_map(|round| Metric::CpuPerOp.of(round.floor.as_ref()?));
+    let floors = rounds.together.iter().filter_map(|round| Quantity::CPU.comparable(round.floor.as_ref()?));
     let drift = Spread::of(floors).map_or_else(String::new, |Spread { min, max, .. }| {
         format!(
             "The host's speed varied by {:.0} %, so ratios are formed in each round.\n",

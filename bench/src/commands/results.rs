@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Context;
+use qlab_report::View;
 use qlab_report::internal::{self, Disturbance, read_any};
-use qlab_report::run_dir::{MANIFEST_FILE, PARTIAL_SUFFIX};
-use qlab_report::validate::{Inventory, changed_files, validate_all};
+use qlab_report::run_dir::{MANIFEST_FILE, PARTIAL_SUFFIX, changed_files};
+use qlab_report::validate::{Inventory, validate_all};
 use qlab_report::{Run, Status, Study, book};
 
 pub use self::compare::{CompareArgs, compare};
@@ -87,13 +88,13 @@ pub fn report(
         return Ok(ExitCode::SUCCESS);
     }
     run.manifest.remarks.iter().for_each(console::note);
-    print(&internal::tables(&run.cells, console::width()))?;
+    print(&internal::tables(&View::of(&run.cells), console::width()))?;
     let page = internal::write_page(&run)?;
     print(&format!("{}\n", page.display()))?;
     if open {
         show(&page);
     }
-    internal::invalid_rows(&run.cells).into_iter().for_each(console::note);
+    internal::invalid_rows(&View::of(&run.cells)).into_iter().for_each(console::note);
     Ok(ExitCode::SUCCESS)
 }
 

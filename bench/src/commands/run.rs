@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use anyhow::{Context, bail, ensure};
 use clap::parser::ValueSource;
 use clap::{CommandFactory, Parser};
+use qlab_report::View;
 use qlab_report::page::PAGE_FILE;
 use qlab_report::{Output, internal};
 use serde::Serialize;
@@ -212,18 +213,18 @@ fn present(args: &RunArgs, plan: &Plan, summary: &Summary) -> anyhow::Result<Exi
         let slo_misses = plan.has_slo().then_some(&summary.misses[..]);
         serde_json::to_string(&Printed {
             output,
-            ratios: internal::ratios(&summary.cells),
-            capacities: serde_json::to_value(internal::capacities(&summary.cells))?,
-            what_if: internal::gains(&summary.cells),
-            best_groups: internal::sweeps(&summary.cells),
+            ratios: internal::ratios(&View::of(&summary.cells)),
+            capacities: serde_json::to_value(internal::capacities(&View::of(&summary.cells)))?,
+            what_if: internal::gains(&View::of(&summary.cells)),
+            best_groups: internal::sweeps(&View::of(&summary.cells)),
             precision: summary.precision,
             slo_misses,
             untested: &ending.untested,
         })? + "\n"
     } else if args.measurement.all {
-        format!("{}{}\n", internal::tables(&summary.cells, console::width()), page.display())
+        format!("{}{}\n", internal::tables(&View::of(&summary.cells), console::width()), page.display())
     } else {
-        let short = internal::short(&summary.cells, console::width());
+        let short = internal::short(&View::of(&summary.cells), console::width());
         format!(
             "{short}The report has charts. For the full tables, pass its path to qlab report:\n{}\n",
             page.display()

@@ -10,7 +10,7 @@ use hdrhistogram::Histogram;
 use qlab_input::{ValueError, count, duration, rate, share, size, written_duration, written_number};
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::{ClassRecord, LATENCY_NS_MAX, Recorder};
-use qlab_report::internal::{Better, Quantity, Round};
+use qlab_report::internal::{Better, Quantity};
 use qlab_report::metrics::Unit;
 use qlab_report::numbers::nanoseconds;
 use qlab_report::objective::Objective;
@@ -85,10 +85,12 @@ impl Slo {
 
     /// The same for a search, with the capacity that it has found.
     pub(crate) fn misses_of_search(&self, capacity: Option<&Capacity<'_>>) -> Vec<String> {
-        let rounds = capacity.map(Round::of_capacity).unwrap_or_default();
         self.missed(|term| {
             let quantity = term.of_search()?;
-            let Some(value) = quantity.joined(&rounds) else { return Some(quantity.absence(&rounds)) };
+            let Some(capacity) = capacity else { return Some(quantity.absence(&[])) };
+            let Some(value) = quantity.at_capacity(capacity) else {
+                return Some(quantity.absence_at(capacity));
+            };
             term.beyond(value).map(|value| format!("it is {value}"))
         })
     }
@@ -173,16 +175,16 @@ fn figure_miss(quantity: &Quantity, cell: &Cell, term: &Term) -> Option<String> 
     if quantity.failed_share_max().is_some_and(|most| cell.failed_share() > most) {
         return cell.failures().map(|(failed, all)| unanswered(failed, all));
     }
-    let round = &Round::of(cell);
-    match (quantity.of(round), quantity.longest(round)) {
-        (Some(value), _) if quantity.lower_bound(round).is_some() => {
+
+    match (quantity.of(cell), quantity.longest(cell)) {
+        (Some(value), _) if quantity.lower_bound(cell).is_some() => {
             Some(format!("it is at least {}: the system did not recover", quantity.form()(value)))
         }
         (Some(value), _) => term.beyond(value).map(|value| format!("it is {value}")),
         (None, Some(longest)) => term.beyond(longest).map(|longest| too_few(&longest)),
         // That is not the system's miss. The run reports the fault as not tested.
-        (None, None) if quantity.is_of_faults() && round.missed_faults() > 0 => None,
-        (None, None) => Some(quantity.absence(std::slice::from_ref(round))),
+        (None, None) if quantity.is_of_faults() && cell.missed_faults() > 0 => None,
+        (None, None) => Some(quantity.absence(&[cell])),
     }
 }
 

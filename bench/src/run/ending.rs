@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
+use qlab_report::View;
 use qlab_report::capacity::capacities;
 use qlab_report::{Cell, FaultEffect, Verdict, internal};
 
@@ -48,7 +49,7 @@ impl Ending {
                 [only] => Some(format!("an SLO is missed: {only}")),
                 [first, ..] => Some(format!("SLOs are missed {} times, first: {first}", misses.len())),
             },
-            internal::invalid_rows(cells),
+            internal::invalid_rows(&View::of(cells)),
             untested.first().filter(|_| !interrupted).map(|first| match untested.len() {
                 1 => format!("not everything was tested: {first}"),
                 count => format!("not everything was tested; the first of {count} cases: {first}"),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use qlab_report::View;
 use qlab_report::place::Step;
 use qlab_report::{Cell, internal};
 use serde::Serialize;
@@ -87,8 +88,8 @@ impl<'a, 'p> Runner<'a, 'p> {
         let (Plan { rounds, precision, max_time, .. }, cells) = (self.plan, self.results.cells());
         self.precision = precision.map(|wanted| Precision {
             wanted,
-            reached: internal::reach(cells),
-            is_met: internal::is_precise(cells, wanted),
+            reached: internal::reach(&View::of(cells)),
+            is_met: internal::is_precise(&View::of(cells), wanted),
         });
         let is_done = round >= *rounds && self.precision.is_none_or(|precision| precision.is_met);
         if !is_done && max_time.is_none_or(|most| self.results.elapsed() + took <= most) {

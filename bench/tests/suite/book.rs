@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 
 use qlab_report::Run;
+use qlab_report::View;
 use qlab_report::internal::short;
 
 use crate::{End, entries, in_repository, printed_in, shell, temp_dir};
@@ -32,7 +33,7 @@ fn a_document_keeps_its_text_if_it_cannot_be_written_and_its_link_and_permission
 fn the_short_table_of_every_published_run_fits_80_columns() {
     let plans = entries(&in_repository("results/runs"));
     for dir in plans.iter().flat_map(|plan| entries(plan)).flat_map(|machine| entries(&machine)) {
-        let text = short(&Run::read(&dir).unwrap().cells, None);
+        let text = short(&View::of(&Run::read(&dir).unwrap().cells), None);
         assert!(text.lines().all(|line| line.chars().count() <= 80), "{}\n{text}", dir.display());
         assert!(text.starts_with("system ") && !text.contains(['?', '*']), "{}\n{text}", dir.display());
     }

@@ -1,5 +1,6 @@
 //! Whole runs of Jolteon, whose replicas lead in turn.
 
+use qlab_report::View;
 use qlab_report::{Output, internal::tables};
 use qlab_system::Behaviour;
 use serde_json::Value;
@@ -46,7 +47,7 @@ fn a_row_with_rotating_leaders_has_its_busiest_replica_and_an_expected_latency_b
     let cpu_us = |role: &str| cell["cpu_us_per_op_by_role"][role].as_f64().unwrap();
     assert!(cpu_us("leader") >= cpu_us("follower"), "{cell}");
     assert!(cell["leader_site"].is_null() && cell["expected_p50_ns"].is_u64(), "{cell}");
-    let text = tables(&serde_json::from_value::<Output>(printed).unwrap().cells, None);
+    let text = tables(&View::of(&serde_json::from_value::<Output>(printed).unwrap().cells), None);
     for words in ["roles=rotating", "leader or busiest", "each request to all replicas"] {
         assert!(text.contains(words), "{text}");
     }

@@ -10,9 +10,9 @@ pub(crate) const DEFAULT: &str = "default";
 
 /// The open-loop cell with the most systems, which compares them at one rate; the first one if several have as many.
 /// The steps of searches count only if there is no other.
-pub(crate) fn common_rate(cells: &[Cell]) -> Option<&str> {
+pub(crate) fn common_rate<'a>(cells: impl Iterator<Item = &'a Cell> + Clone) -> Option<&'a str> {
     let mut systems: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    let open = || cells.iter().filter(|cell| cell.offered_per_s.is_some());
+    let open = || cells.clone().filter(|cell| cell.offered_per_s.is_some());
     let has_listed = open().any(|cell| Objective::of(cell).is_none());
     for cell in open().filter(|cell| !has_listed || Objective::of(cell).is_none()) {
         systems.entry(&cell.cell).or_default().insert(&cell.system);
@@ -22,16 +22,20 @@ pub(crate) fn common_rate(cells: &[Cell]) -> Option<&str> {
 }
 
 /// The cell `default`, or the first one in which an option varies; without its load.
-pub(crate) fn base_setting(cells: &[Cell]) -> Option<String> {
-    let with_options = cells.iter().filter(|cell| cell.place.systems_with_options().next().is_some());
-    let default = cells.iter().find(|cell| setting(cell) == DEFAULT);
+pub(crate) fn base_setting<'a>(cells: impl Iterator<Item = &'a Cell> + Clone) -> Option<String> {
+    let with_options = cells.clone().filter(|cell| cell.place.systems_with_options().next().is_some());
+    let default = cells.clone().find(|cell| setting(cell) == DEFAULT);
     default.or_else(|| with_options.min_by_key(|cell| order(&cell.cell))).map(setting)
 }
 
 /// The same system in the cell `base`, under the same load if possible, otherwise under another of its kind. `None` if that cell has
 /// neither, or another share of reads, and if `own` differs in an option of another system.
-pub(crate) fn with_setting<'a>(cells: &'a [Cell], own: &Cell, base: &str) -> Option<&'a Cell> {
-    let loads = || cells.iter().filter(|row| row.system == own.system && setting(row) == base);
+pub(crate) fn with_setting<'a>(
+    cells: impl Iterator<Item = &'a Cell> + Clone,
+    own: &Cell,
+    base: &str,
+) -> Option<&'a Cell> {
+    let loads = || cells.clone().filter(|row| row.system == own.system && setting(row) == base);
     let base = loads()
         .find(|row| row.load == own.load)
         .or_else(|| loads().find(|row| row.is_closed_loop() == own.is_closed_loop()))?;

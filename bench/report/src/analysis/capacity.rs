@@ -5,12 +5,11 @@
 
 mod estimate;
 mod leeway;
-mod steps;
 
 use std::collections::BTreeMap;
 
 use self::estimate::Boundary;
-pub use self::steps::verdicts_in_words;
+
 use crate::analysis::objective::Objective;
 use crate::format::{
     numbers::{ABSENT, count},
@@ -87,7 +86,7 @@ pub(crate) struct Search<'a> {
     /// The row of the overload and its effect; `None` if it was not measured.
     pub(crate) overload: Option<(&'a Cell, &'a FaultEffect)>,
     /// The rows above the highest rate that passed, and that of the overload.
-    beyond: Vec<&'a Cell>,
+    pub(crate) beyond: Vec<&'a Cell>,
     /// The highest rate that passed before the search was repeated; `None` if it was not.
     pub(crate) before_repeat_per_s: Option<f64>,
     boundary: Option<Boundary>,
@@ -133,6 +132,11 @@ impl<'a> Search<'a> {
             before_repeat_per_s,
             boundary,
         }
+    }
+
+    /// The measurement at the highest rate that passed, or else at the lowest that failed.
+    pub(crate) fn end(&self) -> Option<&'a Cell> {
+        self.pass.or(self.fail)
     }
 
     /// Whether a guarantee was violated at any rate.
@@ -212,6 +216,11 @@ impl Capacity<'_> {
         self.median().fail
     }
 
+    /// The measurement with which each search ended.
+    pub(crate) fn ends(&self) -> Vec<&Cell> {
+        self.searches.iter().filter_map(Search::end).collect()
+    }
+
     pub(crate) fn is_violated(&self) -> bool {
         self.searches.iter().any(Search::is_violated)
     }
@@ -234,9 +243,9 @@ impl Capacity<'_> {
         }
     }
 
-    /// A search as one row; see [`summarised`].
+    /// A search as one row.
     pub(crate) fn summary(&self, search: &Search<'_>) -> Option<Cell> {
-        let row = search.pass.or(search.fail)?;
+        let row = search.end()?;
         Some(Cell {
             cell: self.cell.clone(),
             place: self.place.clone(),
@@ -254,7 +263,7 @@ impl Capacity<'_> {
 }
 
 /// The capacities that these rows show, in the order of cells, the highest first.
-pub fn capacities(cells: &[Cell]) -> Vec<Capacity<'_>> {
+pub fn capacities<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> Vec<Capacity<'a>> {
     type Rounds<'a> = BTreeMap<u32, Vec<&'a Cell>>;
     let mut groups: BTreeMap<(String, &str), (Objective, Rounds<'_>)> = BTreeMap::new();
     for cell in cells {
@@ -277,20 +286,10 @@ pub fn capacities(cells: &[Cell]) -> Vec<Capacity<'_>> {
     capacities
 }
 
-/// These rows, with one for each search instead of those of its rates. Its offered rate is the capacity in that round: the highest rate
-/// that passed. It is `None` where the capacity has only one known end, because it may then be any higher or lower rate.
-pub(crate) fn summarised(cells: &[Cell]) -> Vec<Cell> {
-    let capacities = capacities(cells);
-    let searches = capacities
-        .iter()
-        .flat_map(|capacity| capacity.searches.iter().filter_map(|search| capacity.summary(search)));
-    let others = cells.iter().filter(|cell| Objective::of(cell).is_none()).cloned();
-    searches.chain(others).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::View;
     use crate::{
         Quantiles,
         capacity::{OBJECTIVE, layout},
@@ -314,12 +313,15 @@ mod tests {
         ] {
             let cells = [at(1e3, 5), fail];
             assert_eq!(
-                crate::internal::capacities(&cells)[0]["interpolated_capacity_per_s"]
+                crate::internal::capacities(&View::of(&cells))[0]["interpolated_capacity_per_s"]
                     .as_f64()
                     .map(f64::round),
                 per_s
             );
-            assert_eq!(layout(&cells).unwrap().row(0).get(7).copied(), per_s.map(count).as_deref());
+            assert_eq!(
+                layout(&View::of(&cells)).unwrap().row(0).get(7).copied(),
+                per_s.map(count).as_deref()
+            );
         }
     }
 
@@ -375,7 +377,7 @@ mod tests {
         let cells = [at(1_000.0, 2), at(2_000.0, 9), at(4_000.0, 90), at(2_800.0, 11)];
         let capacities = capacities(&cells);
         assert_eq!((capacities.len(), capacities[0].interval()), (1, "2k–2.80k".to_owned()));
-        let layout = layout(&cells).unwrap();
+        let layout = layout(&View::of(&cells)).unwrap();
         assert_eq!(layout.rows[0][4].value, "p99 11 ms");
         assert!(layout.caption.contains("p99 ≤ 10 ms"), "{}", layout.caption);
     }
@@ -429,10 +431,10 @@ mod tests {
         let late = Cell { reasons: vec![Reason::LateSend], ..at(1_000.0, 30) };
         let cells = [at(500.0, 3), at(1_000.0, 30), late];
         assert_eq!(capacities(&cells)[0].interval(), "≥ 500", "the host was late");
-        let layout = layout(&cells).unwrap();
+        let layout = layout(&View::of(&cells)).unwrap();
         assert_eq!(layout.rows[0][4].value, "p99 30 ms, sent late");
         assert!(layout.caption.contains("sent late: "), "{}", layout.caption);
-        assert!(crate::capacity::layout(&[cell_of("raft", 1, 1.0)]).is_none());
+        assert!(crate::capacity::layout(&View::of(&[cell_of("raft", 1, 1.0)])).is_none());
     }
 
     #[test]
@@ -443,7 +445,7 @@ mod tests {
             let kind = OVERLOAD_KIND.to_owned();
             let fault = FaultEffect { kind, at_ns, until_ns, recovered_ns: recovered_ms.map(ns), ..fault() };
             let overload = Cell { measure_ms: 8_000, faults: vec![fault], ..at(2_000.0, 30) };
-            layout(&[at(2_000.0, 3), overload]).unwrap().rows[0][6].value.clone()
+            layout(&View::of(&[at(2_000.0, 3), overload])).unwrap().rows[0][6].value.clone()
         };
         assert_eq!(drained(Some(3_200)), "1.20 s");
         assert_eq!(drained(Some(900)), "at once", "it kept up with the overload");
@@ -453,7 +455,7 @@ mod tests {
     #[test]
     fn a_summarised_search_has_a_capacity_only_if_both_ends_are_known() {
         let capacity = |cells: &[Cell]| {
-            let [row] = &summarised(cells)[..] else { panic!("one search gives one row") };
+            let [row] = &View::of(cells).summarised()[..] else { panic!("one search gives one row") };
             assert_eq!((&row.cell[..], &row.load[..]), ("capacity", "capacity:p99=10ms"));
             row.offered_per_s
         };
@@ -463,7 +465,7 @@ mod tests {
         let bound = Cell { reasons: vec![Reason::GeneratorBound], ..at(1_000.0, 30) };
         assert_eq!(capacity(&[at(500.0, 3), bound]), None);
         let other = cell_of("raft", 1, 1.0);
-        assert_eq!(summarised(std::slice::from_ref(&other)), [other]);
+        assert_eq!(View::of(std::slice::from_ref(&other)).summarised(), [other]);
     }
 
     #[test]

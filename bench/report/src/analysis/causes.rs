@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::Cell;
+use crate::View;
 use crate::analysis::rows::order;
 use crate::format::{numbers::nanoseconds, tail::Cause};
 
@@ -12,9 +13,9 @@ const FAR_ABOVE: u64 = 4;
 const STOLEN_SHARE_MIN: f64 = 0.01;
 
 /// The rounds of each cell and system that have a tail, in the order of tables.
-pub(crate) fn rounds(cells: &[Cell]) -> Vec<Vec<&Cell>> {
+pub(crate) fn rounds<'a>(view: &View<'a>) -> Vec<Vec<&'a Cell>> {
     let mut groups: BTreeMap<_, Vec<&Cell>> = BTreeMap::new();
-    for cell in cells.iter().filter(|cell| cell.tail.is_some()) {
+    for cell in view.cells().filter(|cell| cell.tail.is_some()) {
         groups.entry((order(&cell.cell), &cell.system)).or_default().push(cell);
     }
     groups.into_values().collect()
@@ -22,12 +23,12 @@ pub(crate) fn rounds(cells: &[Cell]) -> Vec<Vec<&Cell>> {
 
 /// A sentence for each row of a table whose p99 is far above its median, one on each line. It is about the round with the median p99.
 /// Closed loops have none: their tables show no latency.
-pub fn sentences(cells: &[Cell]) -> String {
+pub fn sentences(view: &View<'_>) -> String {
     let sentence = |(cell, causes): (&Cell, String)| {
         let p99 = nanoseconds(cell.response_ns.p99? as f64);
         Some(format!("{} {}: p99 {p99}: {causes}\n", cell.system, cell.cell))
     };
-    rounds(cells).into_iter().filter_map(causes).filter_map(sentence).collect()
+    rounds(view).into_iter().filter_map(causes).filter_map(sentence).collect()
 }
 
 /// The round with the median p99, and the causes of that p99 in words, if it is far above the median of an open loop.
@@ -60,13 +61,13 @@ mod tests {
         };
         let rounds = [row(90, [0, 1, 0, 0, 0, 0, 0]), row(35, [82, 8, 10, 0, 0, 0, 0]), row(2, [1; 7])];
         assert_eq!(
-            sentences(&rounds),
+            sentences(&View::of(&rounds)),
             "raft capacity/load=open:1000: p99 35 ms: 82 % of it in journal syncs\n"
         );
-        let divided = sentences(&[row(35, [40, 0, 0, 50, 0, 0, 10])]);
+        let divided = sentences(&View::of(&[row(35, [40, 0, 0, 50, 0, 0, 10])]));
         assert!(divided.ends_with("50 % of it in snapshots, 40 % in journal syncs\n"), "{divided}");
         let mut even = row(1, [1; 7]);
         even.response_ns.p50 = Some(300_000);
-        assert_eq!(sentences(&[even]), "");
+        assert_eq!(sentences(&View::of(&[even])), "");
     }
 }

@@ -24,18 +24,17 @@ pub(crate) mod shift;
 mod turns;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use self::{
     base::{base, changed_parameter, difference, name_of_base, side},
-    omission::{ORDINALS, Omissions, listed, name},
+    omission::{Omissions, listed, name},
     shift::Shift,
 };
 use crate::analysis::{
     bases::base_setting,
-    capacity::capacities,
+    capacity::{Search, capacities},
     objective::Objective,
-    quantity::{Nature, Quantity, Round},
+    quantity::{Nature, Quantity},
     ratios::{FLOOR, Side, floor_of},
     rows::order,
 };
@@ -85,8 +84,6 @@ pub struct Figure {
     pub(crate) has_floor: bool,
     /// Whether it is worse by more than any floor, or far worse relative to its base, although that is not shown to be the system's doing.
     pub(crate) is_unexplained: bool,
-    /// All figures of a comparison share this, because [`Comparison`] cannot get a field.
-    scope: Arc<Scope>,
     /// Whether it changed, whatever the host machine did: relative to its base, by more than the floors, or as a count that is exact or of failures.
     pub change: Change,
 }
@@ -94,34 +91,29 @@ pub struct Figure {
 /// The differences between two runs.
 #[derive(Clone, Debug)]
 pub struct Comparison {
-    /// How the floor, the products and the host machines differ, in words: the conditions of the runs.
-    pub controls: Vec<String>,
     /// The changes that mean nothing, and why.
     pub noise: Vec<String>,
     /// Cells that cannot be compared, and why.
     pub left_out: Vec<String>,
     /// All compared figures; the changed ones first.
     pub figures: Vec<Figure>,
+    pub(crate) scope: Scope,
 }
 
 /// What a comparison has found besides its figures.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct Scope {
     pub(crate) origins: [Origin; 2],
-    /// The [controls](Comparison::controls) without the origins.
+    /// How the floor, the products and the hosts differ, in words.
     pub(crate) conditions: Vec<String>,
     /// What should have been tested and was not.
     gaps: Omissions,
 }
 
 impl Comparison {
-    pub(crate) fn scope(&self) -> Arc<Scope> {
-        self.figures.first().map(|figure| Arc::clone(&figure.scope)).unwrap_or_default()
-    }
-
     /// What should have been tested and was not, in words.
     pub(crate) fn gaps(&self) -> Vec<String> {
-        self.scope().gaps.sentences()
+        self.scope.gaps.sentences()
     }
 }
 
@@ -144,15 +136,13 @@ impl<'a> Measured<'a> {
         let capacities = capacities(&run.cells);
         let (mut searches, mut leeways) = (Vec::new(), Vec::new());
         for capacity in &capacities {
-            searches.extend(
-                capacity.searches.iter().filter_map(|it| capacity.summary(it).zip(Round::of_search(it))),
-            );
+            searches
+                .extend(capacity.searches.iter().filter_map(|it| Some((capacity.summary(it)?, Some(it)))));
             leeways.resize(searches.len(), capacity.leeway(&run.cells));
         }
-        let fixed =
-            run.cells.iter().filter(|it| Objective::of(it).is_none()).map(|it| (it.clone(), Round::of(it)));
+        let fixed = run.cells.iter().filter(|it| Objective::of(it).is_none()).map(|it| (it.clone(), None));
         let (figures, cells) =
-            searches.into_iter().chain(fixed).map(|(cell, round)| (figures_of(&cell, &round), cell)).unzip();
+            searches.into_iter().chain(fixed).map(|(cell, search)| (figures_of(&cell, search), cell)).unzip();
         Self { leeways, ..Self::with(&run.manifest, cells, figures) }
     }
 
@@ -249,13 +239,16 @@ impl<'a> Measured<'a> {
     }
 }
 
-fn figures_of(cell: &Cell, round: &Round<'_>) -> BTreeMap<Quantity, f64> {
+fn figures_of(cell: &Cell, search: Option<&Search<'_>>) -> BTreeMap<Quantity, f64> {
     if gaps::flaw(cell).is_some() {
         return BTreeMap::new();
     }
     // A capacity with only one known end may be any higher rate.
-    let known = Quantity::compared(round).filter(|it| !it.is_capacity() || cell.offered_per_s.is_some());
-    let all = known.filter_map(|it| it.of(round).map(|value| (it, value)));
+    let known = Quantity::compared(search.and_then(Search::end).unwrap_or(cell), search.is_some())
+        .filter(|it| !it.is_capacity() || cell.offered_per_s.is_some());
+    let all = known.filter_map(|it| {
+        search.map_or_else(|| it.of(cell), |search| it.of_search(search)).map(|value| (it, value))
+    });
     all.filter(|(quantity, value)| *value > 0.0 || quantity.nature() != Nature::Speed).collect()
 }
 
@@ -318,22 +311,19 @@ pub(crate) fn between(runs: [&Measured<'_>; 2], threshold: Option<f64>) -> Resul
     conditions.extend(changed.iter().map(|product| format!("{product}: its versions differ or are unknown")));
     conditions.extend(turns::changed_method(runs));
     let ([old, new], origins) = (runs.map(Measured::hardware), runs.map(|run| Origin::of(&run.cells)));
-    let predicted = ORDINALS.iter().zip(&origins).filter(|(_, origin)| **origin != Origin::Measured);
-    let predicted =
-        Vec::from_iter(predicted.map(|(run, origin)| format!("the {run} run is {}", origin.words())));
-    if predicted.is_empty() && old.manifest.machine.cores.min(new.manifest.machine.cores) > 0 {
+    let are_measured = origins.iter().all(|origin| *origin == Origin::Measured);
+    if are_measured && old.manifest.machine.cores.min(new.manifest.machine.cores) > 0 {
         conditions.extend(new.change(&old));
     }
-    let controls = [conditions.clone(), predicted].concat();
-    let scope = Arc::new(Scope { origins, conditions, gaps: gaps::all(runs, &figures) });
-    figures.iter_mut().for_each(|figure| figure.scope = Arc::clone(&scope));
-    Ok(Comparison { controls, noise, left_out, figures })
+
+    let scope = Scope { origins, conditions, gaps: gaps::all(runs, &figures) };
+    Ok(Comparison { noise, left_out, figures, scope })
 }
 
 /// All figures that can be compared, and the rows that cannot, by reason. A product of another version has no base.
 fn figures(runs: [&Measured<'_>; 2], same: &[&str], changed: &[&str]) -> (Vec<Figure>, Vec<String>) {
     let has_floor = runs[0].cells.iter().any(|cell| cell.system == floor_of(&cell.system));
-    let setting = if has_floor { None } else { base_setting(&runs[0].cells) };
+    let setting = if has_floor { None } else { base_setting(runs[0].cells.iter()) };
     let (mut figures, mut left_out) = (Vec::new(), Omissions::default());
     let only_second =
         runs[1].firsts().into_iter().filter(|cell| runs[0].rounds_of(side(cell)).next().is_none());
@@ -389,7 +379,6 @@ impl Figure {
             threshold: 0.0,
             has_floor: false,
             is_unexplained: false,
-            scope: Arc::default(),
             change: Change::None,
         })
     }

@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::View;
+use crate::analysis::quantity::Quantity;
 use crate::analysis::{
     bases::DEFAULT,
-    capacity::{Capacity, capacities},
+    capacity::Capacity,
     doubt::Doubt,
     objective::Objective,
-    ratios::{Compared, Metric, floor_of},
+    ratios::{Compared, floor_of},
+    rows::Row,
     rows::order,
-    view::Line,
 };
 use crate::format::{
     cell::OBJECTIVE,
@@ -28,8 +30,8 @@ pub(crate) struct Configuration<'a> {
     pub(crate) place: Place,
     /// `None` if all configurations have the same loads.
     pub(crate) load: Option<String>,
-    pub(crate) closed: Option<Line<'a>>,
-    pub(crate) open: Option<Line<'a>>,
+    pub(crate) closed: Option<Row<'a>>,
+    pub(crate) open: Option<Row<'a>>,
     pub(crate) capacity: Option<Capacity<'a>>,
     pub(crate) ratio: Relation,
 }
@@ -62,9 +64,9 @@ enum Kind {
 }
 
 /// The configurations of a run without faults, in the order of the table, and their base.
-pub(crate) fn configurations(cells: &[Cell]) -> (Vec<Configuration<'_>>, Base<'_>) {
-    let mut all = joined(singles(cells)).unwrap_or_else(|| singles(cells));
-    let base = base(cells);
+pub(crate) fn configurations<'a>(view: &View<'a>) -> (Vec<Configuration<'a>>, Base<'a>) {
+    let mut all = joined(singles(view)).unwrap_or_else(|| singles(view));
+    let base = base(view);
     all.sort_by(|a, b| a.standing().cmp(&b.standing()).then(b.merit().total_cmp(&a.merit())));
     // These sorts are stable, so the last one decides first.
     let owned = |name: &str| Vec::from_iter(order(name).into_iter().map(|(n, part)| (n, part.to_owned())));
@@ -76,7 +78,7 @@ pub(crate) fn configurations(cells: &[Cell]) -> (Vec<Configuration<'_>>, Base<'_
     }
     for own in 0..all.len() {
         let Some(other) = all.iter().position(|it| all[own].has_base(it, base)) else { continue };
-        if let Some(compared) = all[own].compared_with(&all[other], cells).filter(|_| other != own) {
+        if let Some(compared) = all[own].compared_with(&all[other], view).filter(|_| other != own) {
             all[own].ratio = Relation::Compared(Box::new(compared));
             all[other].ratio = Relation::Base;
         }
@@ -85,7 +87,7 @@ pub(crate) fn configurations(cells: &[Cell]) -> (Vec<Configuration<'_>>, Base<'_
 }
 
 /// A configuration for each load.
-fn singles(cells: &[Cell]) -> Vec<Configuration<'_>> {
+fn singles<'a>(view: &View<'a>) -> Vec<Configuration<'a>> {
     let single = |first, place: &Place, load: String| Configuration {
         first,
         place: place.without(LOAD),
@@ -96,7 +98,7 @@ fn singles(cells: &[Cell]) -> Vec<Configuration<'_>> {
         ratio: Relation::None,
     };
     let mut all = Vec::new();
-    for line in Line::fixed(cells) {
+    for line in view.fixed().iter().cloned() {
         let mut own = single(line.first, &line.first.place, line.first.load.clone());
         if line.first.is_closed_loop() {
             own.closed = Some(line);
@@ -105,13 +107,13 @@ fn singles(cells: &[Cell]) -> Vec<Configuration<'_>> {
         }
         all.push(own);
     }
-    for capacity in capacities(cells) {
+    for capacity in view.capacities().iter().cloned() {
         let is_own = |it: &&Cell| {
             it.system == capacity.system
                 && Objective::of(it).is_some()
                 && it.series().as_ref() == Some(&capacity.cell)
         };
-        if let Some(first) = cells.iter().find(is_own) {
+        if let Some(first) = view.cells().find(is_own) {
             let own = single(first, &capacity.place, format!("{SEARCH_PREFIX}{}", capacity.objective));
             all.push(Configuration { capacity: Some(capacity), ..own });
         }
@@ -171,15 +173,15 @@ fn differ_only_in_load(a: &Cell, b: &Cell) -> bool {
     parameters(a) == parameters(b)
 }
 
-fn base(cells: &[Cell]) -> Base<'_> {
-    let systems = BTreeSet::from_iter(cells.iter().map(|cell| &cell.system[..]));
-    if cells.iter().any(|cell| cell.place.cell == DEFAULT) && cells.iter().any(|it| it.place.cell != DEFAULT)
+fn base<'a>(view: &View<'a>) -> Base<'a> {
+    let systems = BTreeSet::from_iter(view.cells().map(|cell| &cell.system[..]));
+    if view.cells().any(|cell| cell.place.cell == DEFAULT) && view.cells().any(|it| it.place.cell != DEFAULT)
     {
         return Base::Default;
     }
-    let with_options = cells.iter().filter(|it| it.place.systems_with_options().next().is_some());
+    let with_options = view.cells().filter(|it| it.place.systems_with_options().next().is_some());
     let sweeping = BTreeSet::from_iter(with_options.map(|it| it.place.cell.clone()));
-    if systems.len() < 2 || cells.iter().all(|it| sweeping.contains(&it.place.cell)) {
+    if systems.len() < 2 || view.cells().all(|it| sweeping.contains(&it.place.cell)) {
         return Base::FirstSetting;
     }
     let floor = systems.iter().find(|system| **system == floor_of(system));
@@ -198,12 +200,12 @@ impl<'a> Configuration<'a> {
         }
     }
 
-    pub(crate) fn lines(&self) -> impl Iterator<Item = &Line<'a>> {
+    pub(crate) fn lines(&self) -> impl Iterator<Item = &Row<'a>> {
         self.closed.iter().chain(&self.open)
     }
 
     /// The line whose latencies mean something. Under `saturate`, they follow the queue that the run has chosen.
-    pub(crate) fn timed(&self) -> Option<&Line<'a>> {
+    pub(crate) fn timed(&self) -> Option<&Row<'a>> {
         self.open.as_ref().or(self.closed.as_ref().filter(|it| !it.first.is_saturating()))
     }
 
@@ -230,9 +232,10 @@ impl<'a> Configuration<'a> {
 
     /// Higher is better.
     fn merit(&self) -> f64 {
-        let throughput = self.closed.as_ref().and_then(|it| it.throughput_per_s).map(|it| it.median);
+        let throughput =
+            self.closed.as_ref().and_then(|it| it.range(Quantity::THROUGHPUT)).map(|it| it.median);
         let capacity = self.capacity.as_ref().map(Capacity::estimated_per_s);
-        let p50 = self.open.as_ref().and_then(|it| it.p50_ns).map(|it| -it.median);
+        let p50 = self.open.as_ref().and_then(|it| it.range(Quantity::P50)).map(|it| -it.median);
         throughput.or(capacity).or(p50).unwrap_or(f64::MIN)
     }
 
@@ -255,12 +258,10 @@ impl<'a> Configuration<'a> {
     }
 
     /// Capacities have intervals of their own instead.
-    fn compared_with(&self, base: &Self, cells: &[Cell]) -> Option<Compared> {
+    fn compared_with(&self, base: &Self, view: &View<'_>) -> Option<Compared> {
         let compared = match (&self.closed, &self.open) {
-            (Some(own), _) => {
-                Compared::of(cells, &own.cells, &base.closed.as_ref()?.cells, Metric::Throughput)
-            }
-            (_, Some(own)) => Compared::of(cells, &own.cells, &base.open.as_ref()?.cells, Metric::P50),
+            (Some(own), _) => view.compared(own, base.closed.as_ref()?, Quantity::THROUGHPUT),
+            (_, Some(own)) => view.compared(own, base.open.as_ref()?, Quantity::P50),
             _ => None,
         };
         compared.filter(|it| it.value().is_some())

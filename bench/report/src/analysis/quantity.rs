@@ -2,19 +2,21 @@
 
 mod bounds;
 mod definition;
+mod derived;
 #[rustfmt::skip]
 mod list;
-mod round;
+
 mod source;
 
+pub use self::definition::Better;
 pub(crate) use self::definition::{Join, Nature, Section};
 pub(crate) use self::list::{PAUSE_NS, divided};
 pub(crate) use self::source::Part;
-pub use self::{definition::Better, round::Round};
 use self::{definition::Definition, list::LIST, source::Source};
+use crate::analysis::capacity::{Capacity, Search};
 use crate::format::{
     latencies::Times,
-    metrics::{CAPACITY, CPU, Metric, Unit},
+    metrics::{CPU, Metric, Unit},
     numbers::{Z_95, nanoseconds, wilson},
 };
 use crate::{Cell, Quantiles, spread::Spread};
@@ -27,7 +29,28 @@ pub struct Quantity {
     part: Option<Part>,
 }
 
+#[expect(missing_docs, reason = "the list states the meanings")]
 impl Quantity {
+    pub const THROUGHPUT: &Self = &Self::with_id("throughput_per_s");
+    pub const P50: &Self = &Self::with_id("response_p50_ns");
+    pub const P99: &Self = &Self::with_id("response_p99_ns");
+    pub(crate) const P999: &Self = &Self::with_id("response_p999_ns");
+    pub const CPU: &Self = &Self::with_id("cpu_us_per_op");
+    pub const FSYNCS: &Self = &Self::with_id("fsyncs_per_op");
+    pub const MESSAGES: &Self = &Self::with_id("messages_per_op");
+    pub(crate) const CAPACITY: &Self = &Self::with_id("capacity_per_s");
+}
+
+impl Quantity {
+    /// An id that is not in the list fails the build.
+    const fn with_id(id: &str) -> Self {
+        let mut place = 0;
+        while !LIST[place].id.eq_ignore_ascii_case(id) {
+            place += 1;
+        }
+        Self { place, part: None }
+    }
+
     /// All, without parts.
     pub fn listed() -> impl Iterator<Item = Self> {
         (0..LIST.len()).map(|place| Self { place, part: None })
@@ -53,9 +76,10 @@ impl Quantity {
     }
 
     /// The figures of a table of these rows.
-    pub(crate) fn columns(section: Section, cells: &[Cell]) -> impl Iterator<Item = Self> {
-        let is_wanted =
-            move |it: &Definition| it.tables.contains(&section) && cells.iter().any(it.has_column);
+    pub(crate) fn columns(section: Section, cells: &[&Cell]) -> impl Iterator<Item = Self> {
+        let is_wanted = move |it: &Definition| {
+            it.tables.contains(&section) && cells.iter().any(|cell| (it.has_column)(cell))
+        };
         Self::listed().filter(move |it| is_wanted(it.definition()))
     }
 
@@ -65,7 +89,7 @@ impl Quantity {
     }
 
     /// The figure of each part if there are several, so that the worst hides no other. Otherwise the figure itself.
-    pub(crate) fn each(&self, round: &Round<'_>) -> Vec<Self> {
+    pub(crate) fn each(&self, round: &Cell) -> Vec<Self> {
         match self.source().parts(round) {
             parts if parts.len() < 2 && !self.is_of_counters() => vec![self.clone()],
             parts => parts.into_iter().map(|(part, _)| self.at(part)).collect(),
@@ -73,18 +97,18 @@ impl Quantity {
     }
 
     /// The figures by which a row is compared with another run. Searches end at different rates, so they have only their own figures, and what was used at the capacity.
-    pub(crate) fn compared(round: &Round<'_>) -> impl Iterator<Item = Self> {
-        let applies = |it: &Self| {
-            (it.definition().is_compared)(round.cell)
-                && (it.is_of_search() == round.search.is_some()
+    pub(crate) fn compared(round: &Cell, is_of_search: bool) -> impl Iterator<Item = Self> {
+        let applies = move |it: &Self| {
+            (it.definition().is_compared)(round)
+                && (it.is_of_search() == is_of_search
                     || matches!(it.definition().tables, [Section::Server | Section::Usage]))
-                && (round.cell.fault_schedule.is_some() || !it.is_of_faults())
+                && (round.fault_schedule.is_some() || !it.is_of_faults())
         };
         Self::listed().filter(applies).flat_map(|it| it.each(round))
     }
 
     /// Its value in one round; `None` if it was not measured.
-    pub fn of(&self, round: &Round<'_>) -> Option<f64> {
+    pub fn of(&self, round: &Cell) -> Option<f64> {
         let worst = || {
             let parts = self.source().parts(round).into_iter();
             let chosen = parts.filter(|(part, _)| self.part.as_ref().is_none_or(|own| own == part));
@@ -94,22 +118,55 @@ impl Quantity {
         self.source().value(round).or_else(worst).filter(|value| value.is_finite())
     }
 
+    /// Its value in one search: its own, or that of the measurement with which the search ended.
+    pub(crate) fn of_search(&self, search: &Search<'_>) -> Option<f64> {
+        let end = search.end()?;
+        let value = match self.source() {
+            Source::Searched(read) => read(search),
+            Source::Overload(read) => search.overload.and_then(|(cell, it)| read(search, cell, it)),
+            _ => self.of(end),
+        };
+        value.filter(|value| value.is_finite())
+    }
+
+    /// Its value in one round, if a ratio of it means something. A closed loop has no latency of its own: by Little's law, it follows from
+    /// the throughput. The throughput of an open loop is that of the load. A row that summarises a search offers its capacity.
+    pub fn comparable(&self, round: &Cell) -> Option<f64> {
+        if self == Self::CAPACITY {
+            return round.offered_per_s;
+        }
+        let is_own = self.is_shown(round) && (self != Self::THROUGHPUT || round.is_closed_loop());
+        if is_own { self.of(round) } else { None }
+    }
+
     /// Its value in all rounds that have it, as tables show it.
-    pub fn joined(&self, rounds: &[Round<'_>]) -> Option<f64> {
+    pub fn joined(&self, rounds: &[&Cell]) -> Option<f64> {
         let values = rounds.iter().filter_map(|round| self.of(round));
         match (self.join(), self.events(rounds)) {
             (_, Some((events, trials))) => Some(events as f64 / trials as f64),
             (Join::Total, _) => values.reduce(|sum, value| sum + value),
-            (Join::Middle, _) => self.of(Round::middle(rounds)?),
+            (Join::Middle, _) => self.of(middle_round(rounds)?),
             (Join::Median, _) => Some(Spread::of(values)?.median),
+        }
+    }
+
+    /// The same for the searches of a capacity.
+    pub fn at_capacity(&self, capacity: &Capacity<'_>) -> Option<f64> {
+        let searches = Vec::from_iter(capacity.searches.iter().filter(|it| it.end().is_some()));
+        let values = searches.iter().filter_map(|search| self.of_search(search));
+        match self.join() {
+            _ if !self.is_of_search() => self.joined(&capacity.ends()),
+            Join::Total => values.reduce(|sum, value| sum + value),
+            Join::Middle => self.of_search(searches.get(searches.len().saturating_sub(1) / 2)?),
+            Join::Median => Some(Spread::of(values)?.median),
         }
     }
 
     /// The interval around that value: the range of the rounds for a median, and Wilson's of 95 % for a share. For the updates of a study, it
     /// reaches from the lowest 5th to the highest 95th percentile.
-    pub(crate) fn interval(&self, rounds: &[Round<'_>]) -> Option<(f64, f64)> {
-        let ends = |round: &Round<'_>| match self.source() {
-            Source::Updates(read) => read(round.cell.gossip.as_ref()?).map(|it| (it.p05, it.p95)),
+    pub(crate) fn interval(&self, rounds: &[&Cell]) -> Option<(f64, f64)> {
+        let ends = |round: &&Cell| match self.source() {
+            Source::Updates(read) => read(round.gossip.as_ref()?).map(|it| (it.p05, it.p95)),
             _ => self.of(round).map(|value| (value, value)),
         };
         match self.join() {
@@ -119,10 +176,10 @@ impl Quantity {
     }
 
     /// The events and the trials of a share in all rounds.
-    fn events(&self, rounds: &[Round<'_>]) -> Option<(u64, u64)> {
+    fn events(&self, rounds: &[&Cell]) -> Option<(u64, u64)> {
         let Source::Share(read) = self.source() else { return None };
         let add = |a: (u64, u64), b: (u64, u64)| (a.0.saturating_add(b.0), a.1.saturating_add(b.1));
-        rounds.iter().filter_map(read).reduce(add).filter(|(_, trials)| *trials > 0)
+        rounds.iter().filter_map(|round| read(round)).reduce(add).filter(|(_, trials)| *trials > 0)
     }
 
     /// The stored histograms of which it is a quantile.
@@ -136,7 +193,7 @@ impl Quantity {
     }
 
     /// The largest sample, if it is a quantile.
-    pub fn longest(&self, round: &Round<'_>) -> Option<f64> {
+    pub fn longest(&self, round: &Cell) -> Option<f64> {
         source::real(self.source().quantiles(round)?.max)
     }
 
@@ -167,25 +224,37 @@ impl Quantity {
     }
 
     /// Why these rounds have no value, in words.
-    pub fn absence(&self, rounds: &[Round<'_>]) -> String {
+    pub fn absence(&self, rounds: &[&Cell]) -> String {
         let parts = rounds.first().map(|it| self.source().parts(it)).unwrap_or_default();
         if !parts.is_empty() && self.part.as_ref().is_some_and(|own| parts.iter().all(|it| it.0 != *own)) {
             let names = Vec::from_iter(parts.into_iter().map(|(part, _)| self.at(part).typed()));
             return format!("the row has only {}", names.join(", "));
         }
-        let any = |is: fn(&Round<'_>) -> bool| rounds.iter().any(is);
+        let any = |is: fn(&Cell) -> bool| rounds.iter().any(|round| is(round));
         String::from(match self.source() {
-            Source::Fault(..) if any(|it| it.cell.faults.is_empty()) => {
+            Source::Fault(..) if any(|it| it.faults.is_empty()) => {
                 "nothing was measured, because the row has no fault"
             }
             Source::Fault(..) if any(|it| it.unrecovered_faults() > 0) => {
                 "the system did not recover from a fault"
             }
-            Source::Overload(_) if any(|it| it.search.is_some_and(|it| it.overload.is_some())) => {
-                "the system did not recover from the overload"
-            }
+
             _ => "nothing was measured",
         })
+    }
+
+    /// Why the searches of a capacity have no value, in words.
+    pub fn absence_at(&self, capacity: &Capacity<'_>) -> String {
+        let has_overload = capacity.searches.iter().any(|it| it.end().is_some() && it.overload.is_some());
+        if self.is_single() && has_overload {
+            return "the system did not recover from the overload".to_owned();
+        }
+        self.absence(&capacity.ends())
+    }
+
+    /// Its name without a part.
+    pub fn stem(&self) -> &'static str {
+        self.definition().name
     }
 
     /// Its name in sentences.
@@ -259,13 +328,14 @@ impl Quantity {
         self.times() == Some(Times::Visibility)
     }
 
-    /// Whether release 0.4.0 lacks it.
+    /// Whether release 0.4.0 lacks it. An export then has its columns after those of that release.
     pub(crate) fn is_added(&self) -> bool {
-        self.definition().is_added
+        const FIRST: &Quantity = &Quantity::with_id("retries_in_fault");
+        self.place >= FIRST.place
     }
 
     pub(crate) fn is_capacity(&self) -> bool {
-        self.metric() == CAPACITY
+        self.place == Self::CAPACITY.place
     }
 
     /// The name of the rule by which it is compared.
@@ -317,6 +387,13 @@ impl Quantity {
     }
 }
 
+/// The round with the median throughput. Of an even number, it is the lower one of the two in the middle.
+pub(crate) fn middle_round<'a>(rounds: &[&'a Cell]) -> Option<&'a Cell> {
+    let mut rounds = rounds.to_vec();
+    rounds.sort_by(|a, b| a.throughput_per_s.unwrap_or(0.0).total_cmp(&b.throughput_per_s.unwrap_or(0.0)));
+    rounds.get(rounds.len().saturating_sub(1) / 2).copied()
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -355,11 +432,11 @@ mod tests {
         #[test]
         fn a_figure_with_the_name_of_a_stored_column_has_its_value(cell in any_cell()) {
             let cell = Cell { tail: Some(crate::testing::tail()), ..cell };
-            let (json, round) = (cell.to_json(), Round::of(&cell));
+            let json = cell.to_json();
             for column in columns::fixed() {
                 let Some(quantity) = Quantity::listed().find(|it| it.definition().id == column.name) else { continue };
                 let stored = column.path.iter().fold(&json, |at, step| &at[step]);
-                prop_assert_eq!(quantity.of(&round), stored.as_f64(), "{}", column.name);
+                prop_assert_eq!(quantity.of(&cell), stored.as_f64(), "{}", column.name);
             }
         }
     }
@@ -368,7 +445,7 @@ mod tests {
     fn a_figure_of_faults_is_that_of_the_worst_and_needs_them_all() {
         let with = |second: FaultEffect| {
             let cell = Cell { faults: vec![fault(), second], ..cell() };
-            ["unavailable", "recovered", "unrecovered"].map(|it| Quantity::named(it)?.of(&Round::of(&cell)))
+            ["unavailable", "recovered", "unrecovered"].map(|it| Quantity::named(it)?.of(&cell))
         };
         let longer = FaultEffect { unavailable_ns: Some(900_000_000), ..fault() };
         assert_eq!(with(longer), [Some(900e6), Some(298e6), Some(0.0)]);

@@ -9,7 +9,7 @@ pub use super::floors::{FLOOR, floor_of};
 use crate::analysis::{
     doubt::Doubt,
     interval::{CONFIDENCE, Mean, RoundRatio, TurnFigure, paired_turns},
-    quantity::{Quantity, Round},
+    quantity::Quantity,
 };
 use crate::format::{metrics, place::short_name, turn::Turn};
 use crate::{
@@ -39,61 +39,6 @@ pub(crate) fn counterpart<'a>(
     })
 }
 
-/// The quantity that is compared.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Metric {
-    /// Operations per second.
-    Throughput,
-    /// Median response time.
-    P50,
-    /// 99th percentile of response times.
-    P99,
-    /// 99.9th percentile of response times.
-    P999,
-    /// Processor time per operation.
-    CpuPerOp,
-    /// Disk syncs per operation.
-    SyncsPerOp,
-    /// Messages per operation.
-    MessagesPerOp,
-    /// The highest rate that kept an objective, of a row that summarises a search.
-    Capacity,
-}
-
-impl Metric {
-    /// The name in tables.
-    pub fn name(self) -> &'static str {
-        self.metric().heading
-    }
-
-    pub(crate) fn quantity(self) -> Quantity {
-        Quantity::of_metric(self.metric())
-    }
-
-    const fn metric(self) -> metrics::Metric {
-        match self {
-            Self::Throughput => metrics::THROUGHPUT_RATIO,
-            Self::P50 => metrics::P50,
-            Self::P99 => metrics::P99,
-            Self::P999 => metrics::P999,
-            Self::CpuPerOp => metrics::CPU_RATIO,
-            Self::SyncsPerOp => metrics::FSYNCS_RATIO,
-            Self::MessagesPerOp => metrics::MESSAGES_RATIO,
-            Self::Capacity => metrics::CAPACITY_RATIO,
-        }
-    }
-
-    /// The value of one row, in the metric's own unit. A closed loop has no latency of its own: by Little's law, it follows from the
-    /// throughput. The throughput of an open loop is that of the load.
-    pub fn of(self, cell: &Cell) -> Option<f64> {
-        match self {
-            Self::Capacity => cell.offered_per_s,
-            Self::Throughput if !cell.is_closed_loop() => None,
-            _ => Some(self.quantity()).filter(|it| it.is_shown(cell))?.of(&Round::of(cell)),
-        }
-    }
-}
-
 /// One system in one cell of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Side<'a> {
@@ -101,31 +46,6 @@ pub struct Side<'a> {
     pub cell: &'a str,
     /// The system's name.
     pub system: &'a str,
-}
-
-/// One side relative to another.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Ratio {
-    /// Median and range of the per-round ratios; `None` if no round has both sides.
-    pub spread: Option<Spread>,
-    /// The mean of the logarithms of the ratios, with its interval, which is exact for undivided rows; `None` with too few rounds.
-    pub change: Option<Estimate>,
-    /// Number of rounds that have both sides.
-    pub pairs: usize,
-    /// Whether every row behind the ratios is a valid measurement with a guarantee that was kept.
-    pub usable: bool,
-}
-
-/// `side` ÷ `base`.
-pub fn paired(cells: &[Cell], side: Side<'_>, base: Side<'_>, metric: Metric) -> Ratio {
-    let of = |side: Side<'_>| {
-        Vec::from_iter(cells.iter().filter(|it| it.cell == side.cell && it.system == side.system))
-    };
-    let Some(mut compared) = Compared::of(cells, &of(side), &of(base), metric) else {
-        return Ratio { spread: None, change: None, pairs: 0, usable: false };
-    };
-    compared.keep_published();
-    compared.ratio
 }
 
 /// What an interval comes from.
@@ -139,13 +59,18 @@ pub(crate) enum Basis {
     Cycles,
 }
 
-/// A [`Ratio`], and what that struct has no fields for.
+/// One row relative to another.
 #[derive(Clone, Debug)]
 pub(crate) struct Compared {
     /// The first rounds of the side and of the base.
     pub(crate) rows: [CellKey; 2],
-    pub(crate) metric: Metric,
-    pub(crate) ratio: Ratio,
+    pub(crate) metric: &'static Quantity,
+    /// Median and range of the per-round ratios; `None` if no round has both sides.
+    pub(crate) spread: Option<Spread>,
+    /// The mean of the logarithms of the ratios, with its interval, which is exact for continuous rows; `None` with too few rounds.
+    pub(crate) change: Option<Estimate>,
+    /// Number of rounds that have both sides.
+    pub(crate) pairs: usize,
     /// About the rounds that it uses.
     pub(crate) doubt: Doubt,
     pub(crate) basis: Option<Basis>,
@@ -156,11 +81,16 @@ pub(crate) struct Compared {
 
 impl Compared {
     /// Of the rounds of two rows among `cells`; `None` if a row has none.
-    pub(crate) fn of(cells: &[Cell], side: &[&Cell], base: &[&Cell], metric: Metric) -> Option<Self> {
+    pub(crate) fn of(
+        cells: &[&Cell],
+        side: &[&Cell],
+        base: &[&Cell],
+        metric: &'static Quantity,
+    ) -> Option<Self> {
         let rows = [side.first()?.key(), base.first()?.key()];
         let (mut rounds, mut values, mut used) = (Vec::new(), Vec::new(), Vec::new());
         for (pair, of_rows) in by_round(side, base, metric) {
-            let within = within_cycles(cells, pair, &metric.quantity());
+            let within = within_cycles(cells.iter().copied(), pair, metric);
             values.push(within.map_or(of_rows, |it| it.value.exp()));
             rounds.push(within.unwrap_or(RoundRatio::of_rows(of_rows)));
             used.extend(pair);
@@ -175,34 +105,34 @@ impl Compared {
             exact.zip(Some(Basis::SignFlip)).or_else(|| mean.estimate(CONFIDENCE).zip(Some(basis)))
         };
         let (change, basis) = Mean::of(&rounds).and_then(estimate).unzip();
-        let ratio = Ratio {
-            spread: Spread::of(values.into_iter()),
-            change,
-            pairs,
-            usable: pairs > 0 && doubt == Doubt::None,
-        };
+        let spread = Spread::of(values.into_iter());
         let cycles = rounds.iter().filter_map(|it| it.cycles).reduce(|a, b| a + b);
-        Some(Self { rows, metric, ratio, doubt, basis, cycles, is_in_turns })
+        Some(Self { rows, metric, spread, change, pairs, doubt, basis, cycles, is_in_turns })
+    }
+
+    /// Whether every row behind the ratios is a valid measurement with a guarantee that was kept.
+    pub(crate) fn is_usable(&self) -> bool {
+        self.pairs > 0 && self.doubt == Doubt::None
     }
 
     /// The geometric mean of the rounds, or their median if there is no interval.
     pub(crate) fn value(&self) -> Option<f64> {
-        Some(self.ratio.change.as_ref().map_or(self.ratio.spread?.median, |it| it.value.exp()))
+        Some(self.change.as_ref().map_or(self.spread?.median, |it| it.value.exp()))
     }
 
     pub(crate) fn interval(&self) -> Option<(f64, f64)> {
-        self.ratio.change.as_ref().map(|it| (it.interval.start().exp(), it.interval.end().exp()))
+        self.change.as_ref().map(|it| (it.interval.start().exp(), it.interval.end().exp()))
     }
 
     /// Whether it has an interval that excludes 1.
     pub(crate) fn separates(&self) -> bool {
-        self.ratio.change.as_ref().is_some_and(Estimate::is_significant)
+        self.change.as_ref().is_some_and(Estimate::is_significant)
     }
 
-    /// The book and [`paired`] give undivided rows an interval only if it is exact.
+    /// The book gives undivided rows an interval only if it is exact.
     pub(crate) fn keep_published(&mut self) {
         if !self.is_in_turns && self.basis != Some(Basis::SignFlip) {
-            (self.ratio.change, self.basis) = (None, None);
+            (self.change, self.basis) = (None, None);
         }
     }
 }
@@ -211,17 +141,21 @@ impl Compared {
 pub(crate) fn by_round<'a>(
     side: &[&'a Cell],
     base: &[&'a Cell],
-    metric: Metric,
+    metric: &Quantity,
 ) -> impl Iterator<Item = ([&'a Cell; 2], f64)> {
     side.iter().filter_map(move |own| {
         let other = base.iter().find(|it| it.round == own.round)?;
-        Some(([*own, *other], metric.of(own)? / metric.of(other).filter(|it| *it > 0.0)?))
+        Some(([*own, *other], metric.comparable(own)? / metric.comparable(other).filter(|it| *it > 0.0)?))
     })
 }
 
 /// The ratio of two rows of one round in their common cycles, or else through a row of `cells` that shares cycles with both. `None` if
 /// there is no such row, or if turns do not have the figure.
-pub(crate) fn within_cycles(cells: &[Cell], pair: [&Cell; 2], quantity: &Quantity) -> Option<RoundRatio> {
+pub(crate) fn within_cycles<'a>(
+    cells: impl Iterator<Item = &'a Cell>,
+    pair: [&Cell; 2],
+    quantity: &Quantity,
+) -> Option<RoundRatio> {
     let figure = match quantity.metric() {
         metrics::THROUGHPUT => TurnFigure::Throughput,
         metrics::P50 => TurnFigure::P50,
@@ -232,7 +166,7 @@ pub(crate) fn within_cycles(cells: &[Cell], pair: [&Cell; 2], quantity: &Quantit
     let (side, base) = (side?, base?);
     let direct = |side: &[Turn], base: &[Turn]| RoundRatio::of_cycles(&paired_turns(side, base), figure);
     direct(side, base).or_else(|| {
-        let mut others = cells.iter().filter(|it| it.round == pair[0].round).map(|it| &it.turns);
+        let mut others = cells.filter(|it| it.round == pair[0].round).map(|it| &it.turns);
         others.find_map(|shared| Some(direct(side, shared)?.times(direct(shared, base)?)))
     })
 }
@@ -242,9 +176,9 @@ mod tests {
     use super::*;
     use crate::{Validity, testing::cell_of};
 
-    fn throughput(cells: &[Cell]) -> Ratio {
-        let side = |system| Side { cell: "saturated", system };
-        paired(cells, side("raft"), side(FLOOR), Metric::Throughput)
+    fn throughput(cells: &[Cell]) -> Compared {
+        let side = |system| Vec::from_iter(cells.iter().filter(|it| it.system == system));
+        Compared::of(&[], &side("raft"), &side(FLOOR), Quantity::THROUGHPUT).unwrap()
     }
 
     #[test]
@@ -256,13 +190,14 @@ mod tests {
         };
         let ratio = throughput(&speeds.iter().flat_map(both).collect::<Vec<_>>());
         assert_eq!(ratio.spread, Some(Spread { median: 0.5, min: 0.5, max: 0.5 }));
-        assert_eq!((ratio.pairs, ratio.usable), (3, true));
+        assert_eq!((ratio.pairs, ratio.is_usable()), (3, true));
     }
 
     #[test]
     fn a_round_without_one_of_the_systems_gives_no_ratio() {
         let cells = [cell_of(FLOOR, 1, 100.0), cell_of("raft", 2, 50.0), cell_of("raft", 3, 1.0)];
-        assert_eq!(throughput(&cells), Ratio { spread: None, change: None, pairs: 0, usable: false });
+        let ratio = throughput(&cells);
+        assert_eq!((ratio.spread, ratio.value(), ratio.pairs, ratio.is_usable()), (None, None, 0, false));
         let cells = [cell_of(FLOOR, 1, 0.0), cell_of("raft", 1, 50.0)];
         assert_eq!(throughput(&cells).pairs, 0, "there is no ratio to a throughput of 0");
     }
@@ -271,6 +206,6 @@ mod tests {
     fn a_ratio_with_a_suspect_row_is_not_usable() {
         let mut cells = [cell_of(FLOOR, 1, 100.0), cell_of("raft", 1, 50.0)];
         cells[0].validity = Validity::Suspect;
-        assert!(!throughput(&cells).usable);
+        assert!(!throughput(&cells).is_usable());
     }
 }

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::analysis::doubt::Doubt;
-use crate::analysis::ratios::{FLOOR, Metric, by_round, counterpart, floor_of};
-pub use crate::spread::Spread;
+use crate::analysis::quantity::Quantity;
+use crate::analysis::ratios::{FLOOR, by_round, counterpart, floor_of};
+use crate::format::metrics::Metric;
+use crate::spread::Spread;
 use crate::{Cell, Reason, Validity, Verdict};
 
 /// Number of rounds that a comparison needs before systems are ranked.
@@ -17,29 +19,10 @@ pub struct Row<'a> {
     pub first: &'a Cell,
     /// Number of rows of `cells.csv` behind this one: one for each round.
     pub repeats: usize,
-    /// Operations answered per second.
-    pub throughput_per_s: Option<Spread>,
-    /// Median of the per-round ratios to the floor; `None` for the floor itself, and under an offered rate, where the ratio has
-    /// no meaning.
-    pub throughput_over_floor: Option<f64>,
-    /// Median response time, in nanoseconds; `None` in a closed loop, like the other quantiles.
-    pub p50_ns: Option<Spread>,
-    /// Median of the per-round ratios to the floor.
-    pub p50_over_floor: Option<f64>,
-    /// 99th percentile of the response times, in nanoseconds.
-    pub p99_ns: Option<Spread>,
-    /// 99.9th percentile of the response times, in nanoseconds.
-    pub p999_ns: Option<Spread>,
-    /// Processor time per operation, in microseconds.
-    pub cpu_us_per_op: Option<Spread>,
-    /// Disk syncs per operation.
-    pub fsyncs_per_op: Option<Spread>,
-    /// Messages per operation.
-    pub messages_per_op: Option<Spread>,
-    /// Message bytes per operation.
-    pub bytes_per_op: Option<Spread>,
     /// All repeats, in the order of the file.
     pub cells: Vec<&'a Cell>,
+    /// The rounds of its floor; none for the floor itself.
+    floor: Vec<&'a Cell>,
     /// The worst verdict.
     pub verdict: Verdict,
     /// Number of operations checked in all repeats.
@@ -82,6 +65,21 @@ impl Row<'_> {
         self.cells.iter().map(|cell| cell.failed()).fold(0, u64::saturating_add)
     }
 
+    /// A figure, with the rounds joined as the list says.
+    pub(crate) fn value(&self, metric: Metric) -> Option<f64> {
+        Quantity::of_metric(metric).joined(&self.cells)
+    }
+
+    /// The median and the range of a figure; `None` if tables do not show it for this row, such as the latency of a closed loop.
+    pub(crate) fn range(&self, quantity: &Quantity) -> Option<Spread> {
+        self.spread(|cell| quantity.of(cell).filter(|_| quantity.is_shown(cell)))
+    }
+
+    /// The median of the per-round ratios to the floor; `None` for the floor itself, and where the ratio has no meaning.
+    pub(crate) fn over_floor(&self, quantity: &Quantity) -> Option<f64> {
+        Some(Spread::of(by_round(&self.cells, &self.floor, quantity).map(|it| it.1))?.median)
+    }
+
     /// The spread of a value over the repeats that have it.
     pub fn spread(&self, value: impl Fn(&Cell) -> Option<f64>) -> Option<Spread> {
         Spread::of(self.cells.iter().filter_map(|cell| value(cell)))
@@ -101,18 +99,19 @@ impl Row<'_> {
     /// response time.
     fn merit(&self) -> Option<Spread> {
         if !self.first.is_closed_loop() {
-            return self.p50_ns;
+            return self.range(Quantity::P50);
         }
-        self.throughput_per_s.map(|rate| Spread { median: -rate.median, min: -rate.max, max: -rate.min })
+        self.range(Quantity::THROUGHPUT).map(|rate| Spread {
+            median: -rate.median,
+            min: -rate.max,
+            max: -rate.min,
+        })
     }
 }
 
-/// All rows of a run, by plan cell. Within a cell the floor comes first, then ranked systems by rank, then the others by name.
-pub fn rows(cells: &[Cell]) -> Vec<Row<'_>> {
-    rows_of(&Vec::from_iter(cells))
-}
-
-pub(crate) fn rows_of<'a>(cells: &[&'a Cell]) -> Vec<Row<'a>> {
+/// The rows of these rounds, by plan cell. Within a cell the floor comes first, then ranked systems by rank, then the others by name.
+pub(crate) fn rows<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> Vec<Row<'a>> {
+    let cells = Vec::from_iter(cells);
     let mut groups: BTreeMap<(&str, &str), Vec<&Cell>> = BTreeMap::new();
     cells.iter().for_each(|cell| groups.entry((&cell.cell, &cell.system)).or_default().push(cell));
     let floors = Vec::from_iter(cells.iter().copied().filter(|cell| cell.system == floor_of(&cell.system)));
@@ -138,27 +137,13 @@ pub(crate) fn order(cell: &str) -> Vec<(Option<u64>, &str)> {
     cell.split(['/', '=', ':']).map(|part| (part.parse().ok(), part)).collect()
 }
 
-fn row<'a>(repeats: &[&'a Cell], floor: &[&Cell]) -> Row<'a> {
+fn row<'a>(repeats: &[&'a Cell], floor: &[&'a Cell]) -> Row<'a> {
     let first = repeats[0];
-    let spread =
-        |value: &dyn Fn(&Cell) -> Option<f64>| Spread::of(repeats.iter().filter_map(|cell| value(cell)));
-    let of = |metric: Metric| spread(&|cell| metric.of(cell));
-    let over_floor =
-        |metric| Spread::of(by_round(repeats, floor, metric).map(|it| it.1)).map(|ratio| ratio.median);
     Row {
         first,
         repeats: repeats.len(),
-        throughput_per_s: spread(&|cell| cell.throughput_per_s),
-        throughput_over_floor: over_floor(Metric::Throughput),
-        p50_ns: of(Metric::P50),
-        p50_over_floor: over_floor(Metric::P50),
-        p99_ns: of(Metric::P99),
-        p999_ns: of(Metric::P999),
-        cpu_us_per_op: spread(&|cell| cell.cpu_us_per_op),
-        fsyncs_per_op: spread(&|cell| cell.fsyncs_per_op),
-        messages_per_op: spread(&|cell| cell.messages_per_op),
-        bytes_per_op: spread(&|cell| cell.bytes_per_op),
         cells: repeats.to_vec(),
+        floor: floor.to_vec(),
         verdict: repeats.iter().map(|cell| cell.verdict).max().unwrap_or(Verdict::Unchecked),
         judged_ops: repeats.iter().fold(0, |sum, cell| sum.saturating_add(cell.judged_ops)),
         validity: repeats.iter().map(|cell| cell.validity).max().unwrap_or(Validity::Invalid),
@@ -280,8 +265,14 @@ mod tests {
     fn each_row_has_its_ratio_to_the_floor() {
         let cells = [five("raft", 0.0), five(FLOOR, 0.0)].concat();
         let rows = rows(&cells);
-        assert_eq!((rows[0].throughput_over_floor, rows[0].p50_over_floor), (None, None));
-        assert_eq!((rows[1].throughput_over_floor, rows[1].p50_over_floor), (Some(1.0), None));
+        assert_eq!(
+            (rows[0].over_floor(Quantity::THROUGHPUT), rows[0].over_floor(Quantity::P50)),
+            (None, None)
+        );
+        assert_eq!(
+            (rows[1].over_floor(Quantity::THROUGHPUT), rows[1].over_floor(Quantity::P50)),
+            (Some(1.0), None)
+        );
     }
 
     #[test]
@@ -296,7 +287,7 @@ mod tests {
         let cells = systems.map(|(system, rate)| five(system, rate)).concat();
         let native = [(FLOOR, None), ("raft", Some((1, false))), ("pbft", Some((2, false)))];
         assert_eq!(ranks(&cells), [&native[..], &[("maelstrom-floor", None), ("maelstrom", None)]].concat());
-        let ratio = rows(&cells)[4].throughput_over_floor.unwrap();
+        let ratio = rows(&cells)[4].over_floor(Quantity::THROUGHPUT).unwrap();
         assert!((ratio - 0.25).abs() < 0.02, "{ratio}");
     }
 }

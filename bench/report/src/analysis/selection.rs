@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::View;
 use crate::format::place::{LOAD, short_name};
 use crate::format::records::Records;
 use crate::{Cell, Run, RunError};
@@ -17,7 +18,7 @@ pub struct Selection {
 impl Selection {
     /// The number of rows once their rounds are joined.
     pub fn rows(&self) -> usize {
-        crate::analysis::rows::rows(&crate::analysis::capacity::summarised(&self.run.cells)).len()
+        View::of(&View::of(&self.run.cells).summarised()).rows().len()
     }
 
     /// The records of its rows, under their names.

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::analysis::view::Line;
+use crate::View;
+use crate::analysis::rows::Row;
 use crate::format::{
     by_site::AtSite,
     metrics::{LEADER_SITE, SITES_MEAN, WORST_MEAN},
@@ -15,7 +16,7 @@ const FAULTS: &str = "faults";
 
 /// A row with figures by site. Each figure is the median of the rounds.
 pub(crate) struct Sited<'a> {
-    pub(crate) row: Line<'a>,
+    pub(crate) row: Row<'a>,
     /// The system, and what distinguishes the row from others, except for the leader's site.
     pub(crate) name: String,
     /// The same for a table that names the lost site: without its faults, unless only these tell two rows apart.
@@ -24,9 +25,9 @@ pub(crate) struct Sited<'a> {
 
 impl<'a> Sited<'a> {
     /// Those of a run by name, without the steps of searches.
-    pub(crate) fn all(cells: &'a [Cell]) -> Vec<Self> {
-        let has_one_cell = cells.iter().all(|cell| cell.place.cell == cells[0].place.cell);
-        let sited = |row: Line<'a>| {
+    pub(crate) fn all(view: &View<'a>) -> Vec<Self> {
+        let has_one_cell = view.cells().all(|cell| cell.place.cell == view.cells[0].place.cell);
+        let sited = |row: Row<'a>| {
             let Cell { system, place, .. } = row.first;
             let cell = if has_one_cell { String::new() } else { format!(" in {}", place.cell) };
             let name = |hidden: &[&str]| {
@@ -37,7 +38,7 @@ impl<'a> Sited<'a> {
             };
             Self { name: name(&[LEADER_SITE.id]), name_without_faults: name(&[LEADER_SITE.id, FAULTS]), row }
         };
-        let fixed = Line::fixed(cells).into_iter();
+        let fixed = view.fixed().iter().cloned();
         let mut all = Vec::from_iter(fixed.map(sited).filter(|it| !it.sites().is_empty()));
         let lost = |it: &Self| Vec::from_iter(it.sites()[0].losses.iter().map(|loss| loss.lost_site.clone()));
         let labels =
@@ -50,12 +51,11 @@ impl<'a> Sited<'a> {
     }
 
     pub(crate) fn sites(&self) -> &[AtSite] {
-        &self.row.rounds[0].cell.by_site
+        &self.row.cells[0].by_site
     }
 
     pub(crate) fn at(&self, site: usize, figure: impl Fn(&AtSite) -> Option<u64>) -> Option<f64> {
-        let figures =
-            self.row.rounds.iter().filter_map(|it| Some(figure(it.cell.by_site.get(site)?)? as f64));
+        let figures = self.row.cells.iter().filter_map(|it| Some(figure(it.by_site.get(site)?)? as f64));
         Some(Spread::of(figures)?.median)
     }
 

@@ -1,44 +1,107 @@
-//! A run as tables see it.
+//! A run as tables, charts and sentences see it: its rows, its capacities and its ratios. It is built once, and passed on.
 
-use std::ops::Deref;
+pub(crate) mod pairs;
+mod steps;
 
+use std::borrow::Cow;
+use std::cell::OnceCell;
+
+use self::pairs::RatioTable;
+pub use self::steps::verdicts_in_words;
+use crate::Cell;
 use crate::analysis::{
+    capacity::{Capacity, capacities},
     objective::Objective,
-    quantity::{Quantity, Round},
-    rows::{Row, rows_of},
+    quantity::{Quantity, Section},
+    ratios::Compared,
+    rows::{Row, rows},
 };
-use crate::{Cell, format::metrics::Metric};
+use crate::format::origin::Origin;
 
-/// The rounds of one cell and system.
-#[derive(Clone)]
-pub(crate) struct Line<'a> {
-    row: Row<'a>,
-    pub(crate) rounds: Vec<Round<'a>>,
+/// The measurements of a run, or of a part of it, with what is derived from them.
+#[derive(Clone, Debug)]
+pub struct View<'a> {
+    /// In the order of the file.
+    pub(crate) cells: Vec<&'a Cell>,
+    pub(crate) origin: Origin,
+    rows: Vec<Row<'a>>,
+    fixed: Vec<Row<'a>>,
+    capacities: Vec<Capacity<'a>>,
+    /// Their exact tests take long, and many views need none.
+    ratios: OnceCell<Vec<RatioTable>>,
 }
 
-impl<'a> Line<'a> {
-    /// The lines of these rounds, in the order of tables.
-    pub(crate) fn all(cells: impl IntoIterator<Item = &'a Cell>) -> Vec<Self> {
-        let line =
-            |row: Row<'a>| Self { rounds: row.cells.iter().map(|cell| Round::of(cell)).collect(), row };
-        rows_of(&Vec::from_iter(cells)).into_iter().map(line).collect()
+impl<'a> View<'a> {
+    /// The view of these measurements.
+    pub fn of(cells: &'a [Cell]) -> Self {
+        Self::with(cells.iter().collect())
     }
 
-    /// Those of fixed loads, without the steps of searches.
-    pub(crate) fn fixed(cells: &'a [Cell]) -> Vec<Self> {
-        Self::all(cells.iter().filter(|cell| Objective::of(cell).is_none()))
+    pub(crate) fn with(cells: Vec<&'a Cell>) -> Self {
+        let all = || cells.iter().copied();
+        Self {
+            origin: Origin::of(all()),
+            rows: rows(all()),
+            fixed: rows(all().filter(|cell| Objective::of(cell).is_none())),
+            capacities: capacities(all()),
+            ratios: OnceCell::new(),
+            cells,
+        }
     }
 
-    /// A figure, with the rounds joined as the list says.
-    pub(crate) fn value(&self, metric: Metric) -> Option<f64> {
-        Quantity::of_metric(metric).joined(&self.rounds)
+    /// The view of some of its measurements. It is built only if one is left out.
+    pub(crate) fn only(&self, is_kept: impl Fn(&Cell) -> bool) -> Cow<'_, Self> {
+        let kept = Vec::from_iter(self.cells().filter(|cell| is_kept(cell)));
+        if kept.len() == self.cells.len() { Cow::Borrowed(self) } else { Cow::Owned(Self::with(kept)) }
     }
-}
 
-impl<'a> Deref for Line<'a> {
-    type Target = Row<'a>;
+    pub(crate) fn cells(&self) -> impl DoubleEndedIterator<Item = &'a Cell> + Clone {
+        self.cells.iter().copied()
+    }
 
-    fn deref(&self) -> &Row<'a> {
-        &self.row
+    /// A row for each cell and system, in the order of tables.
+    pub(crate) fn rows(&self) -> &[Row<'a>] {
+        &self.rows
+    }
+
+    /// The rows of fixed loads, without the steps of searches.
+    pub(crate) fn fixed(&self) -> &[Row<'a>] {
+        &self.fixed
+    }
+
+    /// In the order of cells, the highest first.
+    pub(crate) fn capacities(&self) -> &[Capacity<'a>] {
+        &self.capacities
+    }
+
+    /// The tables of ratios that say something: they have several rounds, or intervals.
+    pub(crate) fn ratios(&self) -> &[RatioTable] {
+        self.ratios.get_or_init(|| pairs::of_run(self))
+    }
+
+    /// `side` ÷ `base`, paired by round.
+    pub(crate) fn compared(
+        &self,
+        side: &Row<'_>,
+        base: &Row<'_>,
+        metric: &'static Quantity,
+    ) -> Option<Compared> {
+        Compared::of(&self.cells, &side.cells, &base.cells, metric)
+    }
+
+    /// The figures for which a table has columns.
+    pub(crate) fn columns(&self, section: Section) -> impl Iterator<Item = Quantity> {
+        Quantity::columns(section, &self.cells)
+    }
+
+    /// Its measurements, with one for each search instead of those of its rates. Its offered rate is the capacity in that round: the highest
+    /// rate that passed. It is `None` where the capacity has only one known end, because it may then be any higher or lower rate.
+    pub(crate) fn summarised(&self) -> Vec<Cell> {
+        let mut all = Vec::new();
+        for capacity in &self.capacities {
+            all.extend(capacity.searches.iter().filter_map(|search| capacity.summary(search)));
+        }
+        all.extend(self.cells().filter(|cell| Objective::of(cell).is_none()).cloned());
+        all
     }
 }

@@ -47,6 +47,8 @@ use super::{
     repeats::{REPEATS, Repeats},
     runs, samples, scatter, trials,
 };
+use crate::View;
+use crate::analysis::view::pairs::{self, RatioTable};
 use crate::analysis::{bases, ratios::FLOOR, sites::Sited};
 use crate::format::{
     campaign::newest as newest_campaigns,
@@ -55,12 +57,8 @@ use crate::format::{
     run_dir::{CELLS_FILE, PLAN_FILE},
 };
 use crate::tables::{
-    builder::Extent,
-    campaign, capacity, fault_grid, fault_table, figures, groups,
-    layout::Layout,
-    lost_sites, markdown,
-    ratio_table::{self, RatioTable},
-    sites,
+    builder::Extent, campaign, capacity, fault_grid, fault_table, figures, groups, layout::Layout,
+    lost_sites, markdown, sites,
 };
 use crate::{
     Cell, Run, Study,
@@ -117,7 +115,7 @@ impl Document<'_> {
             ["faults"] => {
                 let runs = newest_runs(&found.runs)
                     .filter(|run| has_faults(run) && Origin::of(&run.cells) == Origin::Measured);
-                let parts = runs.map(|run| self.of_run(&["faults"], run, &run.cells));
+                let parts = runs.map(|run| self.of_run(&["faults"], run, &View::of(&run.cells)));
                 let text = parts.collect::<Result<Vec<_>, _>>()?.join("\n");
                 Ok(if text.is_empty() { "No run with faults is committed.\n".to_owned() } else { text })
             }
@@ -125,38 +123,38 @@ impl Document<'_> {
             ["changes", plan, base] => Ok(markdown::wide_table(repeats(plan, base)?.changes())),
             [kind, plan, ref rest @ ..] => {
                 let run = newest(plan, &found.runs)?;
-                let (arguments, cells) = match rest {
-                    [arguments @ .., "in", names] => (arguments, select(&run.cells, names)?),
-                    _ => (rest, run.cells.clone()),
+                let (arguments, view) = match rest {
+                    [arguments @ .., "in", names] => (arguments, View::with(select(&run.cells, names)?)),
+                    _ => (rest, View::of(&run.cells)),
                 };
                 let words = [&[kind][..], arguments].concat();
-                self.of_run(&words, run, &caption::shown(&words, &cells))
+                self.of_run(&words, run, &caption::shown(&words, &view))
             }
             _ => Err(UNKNOWN.to_owned()),
         }
     }
 
     /// A block about these cells of a run. `words` are its name without the plan.
-    fn of_run(&mut self, words: &[&str], run: &Run, cells: &[Cell]) -> Result<String, String> {
-        let origin = &Origin::of(cells);
+    fn of_run(&mut self, words: &[&str], run: &Run, view: &View<'_>) -> Result<String, String> {
+        let origin = &view.origin;
         let sheet = Sheet::PAGE.of(origin);
         let over_time =
-            || samples::slices(run, cells).map(|it| charts::recovery::whole(cells, &it).draw(sheet));
+            || samples::slices(run, view).map(|it| charts::recovery::whole(view, &it).draw(sheet));
         let chart = match *words {
             ["chart"] => return Ok(self.add_whole(run, "load")?.trim_end().to_owned() + "\n"),
             ["overview"] => return Ok(self.add_whole(run, "ratios")? + &self.add_whole(run, "latencies")?),
             ["heat-map", base] => {
-                let map = Matrix::of(cells).heat_map(base)?;
+                let map = Matrix::of(view).heat_map(base)?;
                 return self.add(run, "heat-map", Some(map.draw(Sheet::FRONT.of(origin))));
             }
             ["recovery"] => return self.add(run, "recovery", over_time()?),
-            ["cost", cell] => return self.add(run, "cost", charts::cost::draw_on(sheet, cell, cells)),
-            ["throughput"] => return self.add(run, "throughput", totals::throughput(sheet, cells)),
-            ["errors"] => return self.add(run, "errors", totals::clock_errors(sheet, cells)),
-            ["sweep"] => return self.add(run, "sweep", charts::sweep::first(cells)),
+            ["cost", cell] => return self.add(run, "cost", charts::cost::draw_on(sheet, cell, view)),
+            ["throughput"] => return self.add(run, "throughput", totals::throughput(sheet, view)),
+            ["errors"] => return self.add(run, "errors", totals::clock_errors(sheet, view)),
+            ["sweep"] => return self.add(run, "sweep", charts::sweep::first(view)),
             ["course"] => {
                 let readings = run.memory().map_err(|error| error.to_string())?;
-                let (course, memory) = (over_time()?, charts::memory::chart(cells, &readings).draw(sheet));
+                let (course, memory) = (over_time()?, charts::memory::chart(view, &readings).draw(sheet));
                 return Ok(self.add(run, "course", course)? + &self.add(run, "memory", memory)?);
             }
             ["faults"] => self.add(run, "recovery", over_time()?)?,
@@ -166,62 +164,62 @@ impl Document<'_> {
             ["settings", bases::DEFAULT] => self.add_whole(run, "effects")?,
             _ => String::new(),
         };
-        let (table, figures) = self.table(words, run, cells)?;
+        let (table, figures) = self.table(words, run, view)?;
         // Settings are compared with each other, so a metric that most of them lack is left out.
         let values_min = if words[0] == "settings" { table.rows.len().div_ceil(2) } else { 1 };
         let table = without_sparse_columns(table, values_min);
-        let table = Layout { caption: figures.sentence(&table, cells), ..table };
+        let table = Layout { caption: figures.sentence(&table, view), ..table };
         let table = if words[0] == "ranking" { markdown::wide_table(table) } else { markdown::table(&table) };
-        Ok(format!("{chart}{table}{}\n", caption::source(cells, &self.link_to(run, CELLS_FILE))))
+        Ok(format!("{chart}{table}{}\n", caption::source(view, &self.link_to(run, CELLS_FILE))))
     }
 
     /// The table of such a block.
-    fn table(&self, words: &[&str], run: &Run, cells: &[Cell]) -> Result<(Layout, Figures), String> {
+    fn table(&self, words: &[&str], run: &Run, view: &View<'_>) -> Result<(Layout, Figures), String> {
         let medians = |table| (table, Figures::Medians);
         let captioned = |table| (table, Figures::Captioned);
         Ok(match *words {
-            ["ranking", base] => captioned(ranking::layout(cells, base)?),
+            ["ranking", base] => captioned(ranking::layout(view, base)?),
             ["drift"] => {
                 let memory = run.memory().map_err(|error| error.to_string())?;
-                captioned(drift::layout(cells, &samples::slices(run, cells)?, &memory))
+                captioned(drift::layout(view, &samples::slices(run, view)?, &memory))
             }
-            ["grid", parameter, figure] => grid::layout(cells, parameter, figure)?,
-            ["matrix", figure] => Matrix::of(cells).values(figure)?,
-            ["matrix", figure, "without", system] => Matrix::of(cells).without(system)?.values(figure)?,
-            ["ratio-matrix", base] => captioned(Matrix::of(cells).ratios(base)?),
+            ["grid", parameter, figure] => grid::layout(view, parameter, figure)?,
+            ["matrix", figure] => Matrix::of(view).values(figure)?,
+            ["matrix", figure, "without", system] => Matrix::of(view).without(system)?.values(figure)?,
+            ["ratio-matrix", base] => captioned(Matrix::of(view).ratios(base)?),
             ["ratio-matrix", base, "without", system] => {
-                captioned(Matrix::of(cells).without(system)?.ratios(base)?)
+                captioned(Matrix::of(view).without(system)?.ratios(base)?)
             }
             ["fault-grid", figure] => {
                 let quantity = grid::quantity(figure)?;
-                (fault_grid::layout(cells, &quantity)?, grid::figures(&quantity, cells))
+                (fault_grid::layout(view, &quantity)?, grid::figures(&quantity, view))
             }
-            ["site-grid"] => medians(sites::side_by_side(&Sited::all(cells)).ok_or(NO_SITES)?),
+            ["site-grid"] => medians(sites::side_by_side(&Sited::all(view)).ok_or(NO_SITES)?),
             ["groups"] => (
-                groups::layout(cells, Extent::Book).ok_or("the run has no groups")?,
+                groups::layout(view, Extent::Book).ok_or("the run has no groups")?,
                 Figures::MediansWithRatios,
             ),
-            ["site-means"] => medians(sites::layouts(cells, false)[2].take().ok_or(NO_SITES)?),
-            ["losses"] => medians(lost_sites::worst(&Sited::all(cells)).ok_or("the run has no lost site")?),
-            ["conflicts"] => medians(conflicts::layout(cells)?),
+            ["site-means"] => medians(sites::layouts(view, false)[2].take().ok_or(NO_SITES)?),
+            ["losses"] => medians(lost_sites::worst(&Sited::all(view)).ok_or("the run has no lost site")?),
+            ["conflicts"] => medians(conflicts::layout(view)?),
             ["capacity"] => {
-                (capacity::table(cells, false).ok_or("the run has no capacities")?, Figures::Capacities)
+                (capacity::table(view, false).ok_or("the run has no capacities")?, Figures::Capacities)
             }
             ["ladder", cell] => (
-                ladder::layout(&run.manifest, cells, cell)?,
+                ladder::layout(&run.manifest, view, cell)?,
                 Figures::Named { name: "metric of a system".to_owned(), statistic: "median" },
             ),
-            ["table"] => medians(figures::all(cells, Extent::Book).layout),
-            ["freshness"] => medians(figures::freshness(cells, Extent::Book).layout),
-            ["ratios"] => of_systems(cells, FLOOR)?,
-            ["ratios", base] => of_systems(cells, base)?,
-            ["settings", base] if cells.iter().all(|cell| bases::setting(cell) != base) => {
+            ["table"] => medians(figures::all(view, Extent::Book).layout),
+            ["freshness"] => medians(figures::freshness(view, Extent::Book).layout),
+            ["ratios"] => of_systems(view, FLOOR)?,
+            ["ratios", base] => of_systems(view, base)?,
+            ["settings", base] if view.cells().all(|cell| bases::setting(cell) != base) => {
                 return Err(format!("the chosen cells have no setting {base:?} to compare with"));
             }
-            ["settings", base] => ratios(ratio_table::settings(cells, base), base),
-            ["partitions"] => medians(partitions::layout(cells)?),
+            ["settings", base] => ratios(pairs::settings(view, base), base),
+            ["partitions"] => medians(partitions::layout(view)?),
             ["faults"] => {
-                medians(fault_table::table(cells, Extent::Book).ok_or("the run has no faults")?.layout)
+                medians(fault_table::table(view, Extent::Book).ok_or("the run has no faults")?.layout)
             }
             _ => return Err(UNKNOWN.to_owned()),
         })
@@ -272,24 +270,24 @@ fn without_sparse_columns(mut table: Layout, values_min: usize) -> Layout {
 }
 
 /// The rows of the cells with these names, in the order of the names, which commas separate. A name may leave out its last parts.
-fn select(cells: &[Cell], names: &str) -> Result<Vec<Cell>, String> {
+fn select<'a>(all: &'a [Cell], names: &str) -> Result<Vec<&'a Cell>, String> {
     let is_named = |cell: &Cell, name: &str| {
         cell.cell.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     };
-    if let Some(name) = names.split(',').find(|name| !cells.iter().any(|cell| is_named(cell, name))) {
+    if let Some(name) = names.split(',').find(|name| !all.iter().any(|cell| is_named(cell, name))) {
         return Err(format!("the run has no cell {name:?}"));
     }
     let place = |cell: &Cell| names.split(',').position(|name| is_named(cell, name));
-    let mut chosen = Vec::from_iter(cells.iter().filter(|cell| place(cell).is_some()).cloned());
-    chosen.sort_by_key(place);
+    let mut chosen = Vec::from_iter(all.iter().filter(|cell| place(cell).is_some()));
+    chosen.sort_by_key(|cell| place(cell));
     Ok(chosen)
 }
 
-fn of_systems(cells: &[Cell], base: &str) -> Result<(Layout, Figures), String> {
-    if cells.iter().all(|cell| cell.system != base) {
+fn of_systems(view: &View<'_>, base: &str) -> Result<(Layout, Figures), String> {
+    if view.cells().all(|cell| cell.system != base) {
         return Err(format!("the chosen cells have no system {base:?} to compare with"));
     }
-    Ok(ratios(ratio_table::systems(cells, base), base))
+    Ok(ratios(pairs::systems(view, base), base))
 }
 
 fn ratios(table: RatioTable, base: &str) -> (Layout, Figures) {

@@ -1,15 +1,14 @@
 //! The two sentences below a table: what its figures are, and which run they come from.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::analysis::capacity::{Capacity, capacities};
+use crate::View;
+use crate::analysis::capacity::Capacity;
 use crate::analysis::{
     bases::with_setting, doubt::Doubt, objective::Objective, parameters::of_load, rows::order,
 };
-use crate::format::{
-    metrics::{FAILED, KEY_DISTRIBUTION},
-    origin::Origin,
-};
+use crate::format::metrics::{FAILED, KEY_DISTRIBUTION};
 use crate::tables::capacity::{demands, median_in_words};
 use crate::tables::layout::Layout;
 use crate::{Cell, Validity};
@@ -34,23 +33,22 @@ pub(super) enum Figures {
 }
 
 /// The rows behind the table of the block with these words. Its caption must not describe others.
-pub(super) fn shown(words: &[&str], cells: &[Cell]) -> Vec<Cell> {
-    let is_shown = |cell: &&Cell| match words {
+pub(super) fn shown<'v, 'a>(words: &[&str], view: &'v View<'a>) -> Cow<'v, View<'a>> {
+    view.only(|cell| match words {
         ["freshness"] => cell.freshness.promise.is_some(),
-        ["settings", base] => with_setting(cells, cell, base).is_some(),
+        ["settings", base] => with_setting(view.cells(), cell, base).is_some(),
         _ => true,
-    };
-    cells.iter().filter(is_shown).cloned().collect()
+    })
 }
 
 impl Figures {
     /// The first sentence, for a table of these rows.
-    pub(super) fn sentence(&self, table: &Layout, cells: &[Cell]) -> String {
-        let origin = Origin::of(cells);
+    pub(super) fn sentence(&self, table: &Layout, view: &View<'_>) -> String {
+        let origin = &view.origin;
         let is = origin.cluster().map_or("is".to_owned(), |_| format!("is {}, as", origin.words()));
         let has_ranges = table.rows.iter().flatten().any(|it| !it.detail.is_empty());
         let ranges = if has_ranges { ", above their range" } else { "" };
-        let rounds = rounds(cells);
+        let rounds = rounds(view);
         let said = match self {
             Self::Medians => format!("Each number {is} the median of {rounds}{ranges}"),
             Self::MediansWithRatios => {
@@ -66,24 +64,24 @@ impl Figures {
                 "Each number {is} the ratio to `{base}` in {rounds}, above its 95% CI, and has an asterisk if that excludes 1"
             ),
             Self::Capacities => {
-                let found = capacities(cells);
+                let found = view.capacities();
                 let median = median_in_words(found.iter().map(Capacity::rounds).max().unwrap_or_default());
                 let interval = if has_ranges {
                     ", above an interval from the worst round's capacity to the best round's failed rate"
                 } else {
                     ""
                 };
-                format!("Each capacity {is} the highest rate with {}: {median}{interval}", demands(&found))
+                format!("Each capacity {is} the highest rate with {}: {median}{interval}", demands(found))
             }
             Self::Captioned => return origin.labelled(table.caption.clone()),
         };
-        said + &end(table, cells)
+        said + &end(table, view)
     }
 }
 
 /// The end of the first sentence.
-pub(super) fn end(table: &Layout, cells: &[Cell]) -> String {
-    let has_mark = cells.iter().any(|it| it.validity == Validity::Suspect)
+pub(super) fn end(table: &Layout, view: &View<'_>) -> String {
+    let has_mark = view.cells().any(|it| it.validity == Validity::Suspect)
         && table.rows.iter().flatten().any(|it| it.value.contains(&Doubt::Suspect.mark()));
     let mark = if has_mark { "; a question mark means that a round is suspect" } else { "" };
     let has_sum = table.headings.iter().any(|it| it == FAILED.heading);
@@ -92,14 +90,14 @@ pub(super) fn end(table: &Layout, cells: &[Cell]) -> String {
 }
 
 /// Such as `4 rounds of 2 s in turns`, or `4 to 12 rounds` if some rows end earlier.
-pub(super) fn rounds(cells: &[Cell]) -> String {
-    let fixed = cells.iter().filter(|cell| Objective::of(cell).is_none());
-    let Some(last) = fixed.max_by_key(|cell| cell.round).or(cells.iter().max_by_key(|cell| cell.round))
+pub(super) fn rounds(view: &View<'_>) -> String {
+    let fixed = view.cells().filter(|cell| Objective::of(cell).is_none());
+    let Some(last) = fixed.max_by_key(|cell| cell.round).or(view.cells().max_by_key(|cell| cell.round))
     else {
         return "no round".to_owned();
     };
     let mut rounds_of_rows = BTreeMap::new();
-    for cell in cells.iter().filter(|cell| Objective::of(cell).is_none()) {
+    for cell in view.cells().filter(|cell| Objective::of(cell).is_none()) {
         let rounds = rounds_of_rows.entry((&cell.cell, &cell.system)).or_insert(0);
         *rounds = cell.round.max(*rounds);
     }
@@ -112,7 +110,7 @@ pub(super) fn rounds(cells: &[Cell]) -> String {
     let differs = |cell: &Cell| Objective::of(cell).is_none() && cell.measure_ms != last.measure_ms;
     if !last.is_service() {
         rounds
-    } else if cells.iter().any(differs) {
+    } else if view.cells().any(differs) {
         rounds + turns
     } else {
         format!("{rounds} of {} s{turns}", last.measure_ms as f64 / 1e3)
@@ -120,18 +118,18 @@ pub(super) fn rounds(cells: &[Cell]) -> String {
 }
 
 /// The second sentence: what all these rows share, and their verdicts. `link` leads to the rows of their run.
-pub(super) fn source(cells: &[Cell], link: &str) -> String {
-    let verdicts = verdicts(cells);
-    match &Vec::from_iter(loads(cells).into_iter().chain(shared(cells)))[..] {
+pub(super) fn source(view: &View<'_>, link: &str) -> String {
+    let verdicts = verdicts(view);
+    match &Vec::from_iter(loads(view).into_iter().chain(shared(view)))[..] {
         [] => format!("In [the run]({link}), {verdicts}."),
         parts => format!("[The run]({link}) has {}, and {verdicts}.", listed(parts)),
     }
 }
 
 /// Such as `all 40 verdicts hold`.
-pub(super) fn verdicts(cells: &[Cell]) -> String {
-    let has_controls = cells.iter().any(|cell| cell.expected.is_some());
-    match (cells.iter().filter(|cell| !cell.is_as_expected()).count(), cells.len()) {
+pub(super) fn verdicts(view: &View<'_>) -> String {
+    let has_controls = view.cells().any(|cell| cell.expected.is_some());
+    match (view.cells().filter(|cell| !cell.is_as_expected()).count(), view.cells.len()) {
         (0, all) if has_controls => format!("all {all} verdicts are as expected"),
         (0, all) => format!("all {all} measurements passed their consistency check"),
         (wrong, all) => format!("**only {} of {all} verdicts are as expected**", all - wrong),
@@ -146,8 +144,8 @@ pub(super) fn listed(parts: &[String]) -> String {
     }
 }
 
-fn loads(cells: &[Cell]) -> Option<String> {
-    let fixed = cells.iter().filter(|cell| Objective::of(cell).is_none() && !cell.load.is_empty());
+fn loads(view: &View<'_>) -> Option<String> {
+    let fixed = view.cells().filter(|cell| Objective::of(cell).is_none() && !cell.load.is_empty());
     let loads = BTreeSet::from_iter(fixed.map(|cell| (order(&cell.load), format!("`{}`", cell.load))));
     match &Vec::from_iter(loads.into_iter().map(|it| it.1))[..] {
         [load] => Some(format!("the load {load}")),
@@ -156,9 +154,9 @@ fn loads(cells: &[Cell]) -> Option<String> {
 }
 
 /// The parameters of the load that are equal in all rows. Keys are chosen uniformly unless the caption says otherwise.
-fn shared(cells: &[Cell]) -> impl Iterator<Item = String> {
+fn shared(view: &View<'_>) -> impl Iterator<Item = String> {
     of_load().filter_map(move |parameter| {
-        let (first, others) = cells.split_first()?;
+        let (first, others) = view.cells.split_first()?;
         let words = parameter.in_words(first)?;
         others.iter().all(|it| parameter.value(it) == parameter.value(first)).then_some(())?;
         if parameter.metric.id != KEY_DISTRIBUTION.id {
@@ -179,11 +177,11 @@ mod tests {
     fn the_source_names_only_what_all_rows_share() {
         let cells = [cell(), Cell { load: "open:10".into(), keys: 8, ..cell() }];
         assert_eq!(
-            source(&cells[..1], "x"),
+            source(&View::of(&cells[..1]), "x"),
             "[The run](x) has the load `closed:64`, values of 256 B, 0 % reads, 10k keys and 4 connections, and all 1 measurements passed their consistency check."
         );
         assert!(
-            source(&cells, "x")
+            source(&View::of(&cells), "x")
                 .contains("loads `closed:64` and `open:10`, values of 256 B, 0 % reads and 4 conn")
         );
     }
@@ -191,25 +189,29 @@ mod tests {
     #[test]
     fn a_violation_is_in_the_caption_unless_a_control_expects_it() {
         let violated = Cell { verdict: Verdict::Violated, ..cell() };
-        assert!(source(&[cell(), violated.clone()], "x").contains("**only 1 of 2 verdicts"));
+        assert!(source(&View::of(&[cell(), violated.clone()]), "x").contains("**only 1 of 2 verdicts"));
         let control = |cell| Cell { expected: Some(Verdict::Violated), ..cell };
-        assert!(source(&[cell(), control(violated)], "x").ends_with("all 2 verdicts are as expected."));
-        assert!(source(&[control(cell())], "x").contains("**only 0 of 1 verdicts"));
+        assert!(
+            source(&View::of(&[cell(), control(violated)]), "x").ends_with("all 2 verdicts are as expected.")
+        );
+        assert!(source(&View::of(&[control(cell())]), "x").contains("**only 0 of 1 verdicts"));
     }
 
     #[test]
     fn rows_with_different_numbers_of_rounds_give_a_range() {
         let cells = [("raft", 1), ("raft", 2), ("abd", 1), ("abd", 2), ("abd", 3)]
             .map(|(system, round)| Cell { system: system.into(), round, ..cell() });
-        assert!(rounds(&cells).starts_with("2 to 3 rounds"));
-        assert!(rounds(&cells[..4]).starts_with("2 rounds"));
+        assert!(rounds(&View::of(&cells)).starts_with("2 to 3 rounds"));
+        assert!(rounds(&View::of(&cells[..4])).starts_with("2 rounds"));
     }
 
     #[test]
     fn failed_operations_are_not_called_a_median() {
         let table = Layout { headings: vec!["failed".into()], rows: Vec::new(), caption: String::new() };
         assert!(
-            Figures::Medians.sentence(&table, &[cell()]).ends_with("; `failed` is the sum of all rounds.")
+            Figures::Medians
+                .sentence(&table, &View::of(&[cell()]))
+                .ends_with("; `failed` is the sum of all rounds.")
         );
     }
 
@@ -217,6 +219,6 @@ mod tests {
     fn settings_with_another_share_of_reads_are_not_behind_the_table() {
         let of = |name: &str, read_fraction| Cell { read_fraction, ..cell() }.named(name);
         let cells = [of("default", 0.0), of("thrifty", 0.0), of("reads", 0.95)];
-        assert_eq!(shown(&["settings", "default"], &cells), cells[..2]);
+        assert_eq!(shown(&["settings", "default"], &View::of(&cells)).cells, [&cells[0], &cells[1]]);
     }
 }

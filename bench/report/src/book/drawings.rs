@@ -7,9 +7,10 @@ use std::{
 };
 
 use super::{BookError, CHARTS, Mode, Stale};
+use crate::View;
+use crate::analysis::view::pairs;
 use crate::analysis::{bases, objective::Objective};
 use crate::format::{files, latencies::Latencies, origin::Origin, run_dir::file_name, study::STUDIES};
-use crate::tables::ratio_table;
 use crate::{
     Run, RunError,
     charts::{self, sheet::Sheet},
@@ -49,15 +50,15 @@ pub(super) fn name(plan: &str, kind: &str) -> String {
 
 /// The chart of a kind that shows a whole run, whichever cells its block has chosen. `None` if the run has no such chart.
 pub(super) fn of_run(kind: &str, run: &Run) -> Result<Option<String>, RunError> {
-    let origin = Origin::of(&run.cells);
+    let (view, origin) = (&View::of(&run.cells), Origin::of(&run.cells));
     let sheet = Sheet::PAGE.of(&origin);
     Ok(match kind {
-        "spread" => charts::spread::chart(&run.cells).draw(sheet),
-        "load" if has_curves(run) => charts::load::published(&run.cells, &Latencies::read(run)?),
-        "regions" => charts::regions::draw(sheet, &run.cells),
-        "ratios" => charts::overview::ratios(Sheet::FRONT.of(&origin), &run.cells),
-        "latencies" => charts::overview::latencies(Sheet::FRONT.of(&origin), &run.cells),
-        "effects" => ratio_table::of_default(&run.cells).and_then(|it| charts::effects::draw_on(sheet, &it)),
+        "spread" => charts::spread::chart(view).draw(sheet),
+        "load" if has_curves(run) => charts::load::published(view, &Latencies::read(run)?),
+        "regions" => charts::regions::draw(sheet, view),
+        "ratios" => charts::overview::ratios(Sheet::FRONT.of(&origin), view),
+        "latencies" => charts::overview::latencies(Sheet::FRONT.of(&origin), view),
+        "effects" => pairs::of_default(view).and_then(|it| charts::effects::draw_on(sheet, &it)),
         _ => None,
     })
 }
@@ -96,7 +97,7 @@ fn chart_paths(results: &Path) -> impl Iterator<Item = PathBuf> {
 
 /// Whether a run has measured common rates, in enough rounds to publish their curves.
 fn has_curves(run: &Run) -> bool {
-    let common = bases::common_rate(&run.cells);
+    let common = bases::common_rate(run.cells.iter());
     let rounds = run.cells.iter().filter(|cell| Some(&cell.cell[..]) == common).map(|cell| cell.round);
     BTreeSet::from_iter(rounds).len() >= CURVE_ROUNDS_MIN
 }

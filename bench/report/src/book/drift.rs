@@ -1,7 +1,8 @@
 //! The beginning of the window beside its end: whether the warm-up was long enough, and whether a long run holds.
 
 use super::caption;
-use crate::analysis::rows::{Row, rows};
+use crate::View;
+use crate::analysis::rows::Row;
 use crate::format::{
     memory::MemoryReading,
     metrics::{CELL, SYSTEM},
@@ -14,8 +15,8 @@ use crate::{Cell, Slice, spread::Spread};
 /// The window is divided into so many parts, of which the first and the last are compared.
 const PARTS: u64 = 10;
 
-pub(super) fn layout(cells: &[Cell], slices: &[Slice], memory: &[MemoryReading]) -> Layout {
-    let all = rows(cells);
+pub(super) fn layout(view: &View<'_>, slices: &[Slice], memory: &[MemoryReading]) -> Layout {
+    let all = view.rows();
     let of_slices = |row: &Row<'_>, of: fn(&Slice) -> Option<f64>, form: fn(f64) -> String| {
         entry(ends(row.first, slices).map(|part| Spread::of(part.into_iter().filter_map(of))), form)
     };
@@ -30,8 +31,8 @@ pub(super) fn layout(cells: &[Cell], slices: &[Slice], memory: &[MemoryReading])
     let table = table.failures(Row::failed).layout(String::new());
     let caption = format!(
         "Each arrow leads from the first tenth of the window to the last, by the medians of {}{}",
-        caption::rounds(cells),
-        caption::end(&table, cells)
+        caption::rounds(view),
+        caption::end(&table, view)
     );
     Layout { caption, ..table }
 }
@@ -84,8 +85,8 @@ mod tests {
                 memory_peak_bytes,
             });
         let cells = [row];
-        let line = layout(&cells, &slices, &memory).rows.remove(0);
+        let line = layout(&View::of(&cells), &slices, &memory).rows.remove(0);
         assert_eq!([&line[2].value, &line[5].value], ["900 → 891", "200 B → 700 B"]);
-        assert_eq!(crate::charts::memory::chart(&cells, &memory).figures.len(), 1);
+        assert_eq!(crate::charts::memory::chart(&View::of(&cells), &memory).figures.len(), 1);
     }
 }

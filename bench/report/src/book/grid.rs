@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::caption::Figures;
-use crate::Cell;
-use crate::analysis::{quantity::Quantity, rows::order, selection::is_named, view::Line};
+use crate::View;
+use crate::analysis::{quantity::Quantity, rows::Row, rows::order, selection::is_named};
 use crate::format::{metrics::SYSTEM, numbers::ABSENT};
 use crate::tables::{
     builder::{Table, ranged},
@@ -12,12 +12,12 @@ use crate::tables::{
 };
 
 /// An option without its system, such as `batching`, means that of every system.
-pub(super) fn layout(cells: &[Cell], parameter: &str, figure: &str) -> Result<(Layout, Figures), String> {
+pub(super) fn layout(view: &View<'_>, parameter: &str, figure: &str) -> Result<(Layout, Figures), String> {
     let quantity = quantity(figure)?;
-    let fixed = Line::fixed(cells);
-    let has_cells = cells.iter().any(|cell| cell.place.cell != cells[0].place.cell);
-    let mut lines: BTreeMap<String, BTreeMap<String, &Line<'_>>> = BTreeMap::new();
-    for row in &fixed {
+    let fixed = view.fixed();
+    let has_cells = view.cells().any(|cell| cell.place.cell != view.cells[0].place.cell);
+    let mut lines: BTreeMap<String, BTreeMap<String, &Row<'_>>> = BTreeMap::new();
+    for row in fixed {
         let place = &row.first.place;
         let Some((key, value)) = place.varied.iter().find(|(key, _)| is_named(key, parameter)) else {
             continue;
@@ -36,16 +36,16 @@ pub(super) fn layout(cells: &[Cell], parameter: &str, figure: &str) -> Result<(L
         return Err(format!("no cell with a fixed load varies {parameter:?}"));
     }
     // Such as a system without this counter.
-    let has_figure = |line: &&Line<'_>| quantity.joined(&line.rounds).is_some() || !line.doubt().is_result();
+    let has_figure = |line: &&Row<'_>| quantity.joined(&line.cells).is_some() || !line.doubt().is_result();
     let lines = Vec::from_iter(lines.iter().filter(|(_, own)| own.values().any(has_figure)));
     let mut table = Table::of(&lines).column(SYSTEM, |(name, _)| word(*name));
     for (_, value) in values {
         table = table.titled(&format!("{parameter}={value}"), |(_, own)| {
-            own.get(value).map_or(number(ABSENT), |it| it.marked(ranged(&quantity, &it.rounds)))
+            own.get(value).map_or(number(ABSENT), |it| it.marked(ranged(&quantity, &it.cells)))
         });
     }
     let table = table.failures(|(_, own)| own.values().map(|it| it.failed()).sum()).layout(String::new());
-    Ok((table, figures(&quantity, cells)))
+    Ok((table, figures(&quantity, view)))
 }
 
 /// The metric that a block names.
@@ -55,9 +55,9 @@ pub(super) fn quantity(name: &str) -> Result<Quantity, String> {
 }
 
 /// What the caption says about a table of this metric.
-pub(super) fn figures(quantity: &Quantity, cells: &[Cell]) -> Figures {
+pub(super) fn figures(quantity: &Quantity, view: &View<'_>) -> Figures {
     // The headings of the effects of faults are no nouns.
-    let has_faults = cells.iter().any(|cell| !cell.faults.is_empty());
+    let has_faults = view.cells().any(|cell| !cell.faults.is_empty());
     let heading = Some(on_one_line(quantity.metric().heading)).filter(|it| !it.is_empty() && !has_faults);
     let name = heading.unwrap_or_else(|| format!("value of `{}`", quantity.typed()));
     Figures::Named { name, statistic: quantity.statistic() }
@@ -80,17 +80,20 @@ mod tests {
             },
         );
         (cells[0].validity, cells[2].verdict) = (Validity::Suspect, Verdict::Violated);
-        let text = markdown::table(&layout(&cells, "window", "throughput").unwrap().0);
+        let text = markdown::table(&layout(&View::of(&cells), "window", "throughput").unwrap().0);
         assert!(text.starts_with("| system | window=2 | window=16 |"), "{text}");
         assert_has(&text, &["batching=false | 1k | 8k? |\n| `raft` batching=true | 80k | 90k (VIOLATED) |"]);
-        assert!(layout(&cells, "keys", "p50").is_err() && layout(&cells, "window", "speed").is_err());
+        assert!(
+            layout(&View::of(&cells), "keys", "p50").is_err()
+                && layout(&View::of(&cells), "window", "speed").is_err()
+        );
     }
 
     #[test]
     fn a_system_without_the_figure_has_no_row() {
         let mut cells = ["epaxos", "raft"].map(|system| cell_of(system, 1, 9.0).named("a/replicas=3"));
         cells[0].counters = [("fast_of_writes".to_owned(), 50), ("writes".to_owned(), 200)].into();
-        let (table, _) = layout(&cells, "replicas", "counter-share.fast_of_writes").unwrap();
+        let (table, _) = layout(&View::of(&cells), "replicas", "counter-share.fast_of_writes").unwrap();
         assert_eq!(table.column(0), ["`epaxos`"]);
     }
 }

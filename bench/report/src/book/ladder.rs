@@ -1,6 +1,8 @@
 //! The ladder of costs: what each layer adds to the processor time of an operation.
 
-use crate::analysis::{doubt::Doubt, ratios::FLOOR, view::Line};
+use crate::View;
+use crate::analysis::rows::rows;
+use crate::analysis::{doubt::Doubt, ratios::FLOOR, rows::Row};
 use crate::format::metrics::{CPU, SYSTEM};
 use crate::format::numbers::count;
 use crate::tables::builder::Table;
@@ -19,23 +21,23 @@ struct Rung<'a> {
     layer: &'a str,
     cpu_us: f64,
     /// `None` for an echo.
-    line: Option<&'a Line<'a>>,
+    line: Option<&'a Row<'a>>,
     failed: u64,
 }
 
 /// The table of a run whose cell `cell` was also measured without disks, in `cell`-memory.
-pub(super) fn layout(manifest: &Manifest, cells: &[Cell], cell: &str) -> Result<Layout, String> {
+pub(super) fn layout(manifest: &Manifest, view: &View<'_>, cell: &str) -> Result<Layout, String> {
     let echo = manifest.echo.ok_or("the run did not measure the transport")?;
     let transport = |layer, cpu_us| Rung { layer, cpu_us, line: None, failed: 0 };
     let mut rungs = vec![
         transport("UDP, with a system call for each message", echo.udp_us_per_op),
         transport("QUIC, with several messages in a system call", echo.quic_us_per_op),
     ];
-    let all = Line::all(cells.iter().filter(|cell| Doubt::of(&[cell]).is_result()));
+    let all = rows(view.cells().filter(|cell| Doubt::of(&[cell]).is_result()));
     for (layer, system, ending) in LAYERS {
         let name = format!("{cell}{ending}");
         let is_own = |cell: &&Cell| cell.system == system && cell.cell == name;
-        let failed = cells.iter().filter(is_own).map(Cell::failed).sum();
+        let failed = view.cells().filter(is_own).map(Cell::failed).sum();
         let line = all.iter().find(|line| is_own(&line.first));
         let cpu_us = line
             .and_then(|line| line.value(CPU))
@@ -71,12 +73,12 @@ mod tests {
             measured(FLOOR, "one", 20.0),
             measured("raft", "one", 50.0),
         ];
-        assert!(layout(&manifest, &cells, "one").unwrap_err().contains("pbft"));
+        assert!(layout(&manifest, &View::of(&cells), "one").unwrap_err().contains("pbft"));
         cells.push(measured("pbft", "one", 150.0));
-        let table = layout(&manifest, &cells, "one").unwrap();
+        let table = layout(&manifest, &View::of(&cells), "one").unwrap();
         assert_eq!(table.column(3), ["8", "4", "3", "5", "30", "100"]);
         cells[2].unknown = 3;
-        let table = layout(&manifest, &cells, "one").unwrap();
+        let table = layout(&manifest, &View::of(&cells), "one").unwrap();
         assert_eq!(table.column(4), ["0", "0", "0", "0", "3", "0"]);
         let suspect = |cpu_us| Cell { validity: Validity::Suspect, ..measured("pbft", "one", cpu_us) };
         cells.extend([
@@ -84,7 +86,7 @@ mod tests {
             suspect(190.0),
             Cell { validity: Validity::Invalid, ..suspect(900.0) },
         ]);
-        let cost = &layout(&manifest, &cells, "one").unwrap().rows[5][2];
+        let cost = &layout(&manifest, &View::of(&cells), "one").unwrap().rows[5][2];
         assert_eq!(
             [&cost.value, &cost.detail],
             ["170?", "150–190"],

@@ -2,12 +2,9 @@
 
 use super::caption::{self, Figures};
 use super::grid;
-use crate::Cell;
-use crate::analysis::{
-    doubt::Doubt,
-    ratios::{Compared, Metric},
-    view::Line,
-};
+use crate::View;
+use crate::analysis::quantity::Quantity;
+use crate::analysis::{doubt::Doubt, ratios::Compared, rows::Row};
 use crate::charts::heat_map::{HeatMap, Tile};
 use crate::format::{
     metrics::{CELL, THROUGHPUT},
@@ -20,8 +17,8 @@ use crate::tables::{
 };
 
 pub(super) struct Matrix<'a> {
-    cells: &'a [Cell],
-    lines: Vec<Line<'a>>,
+    view: &'a View<'a>,
+    lines: &'a [Row<'a>],
     /// The names of the cells, in the order of their first rows.
     names: Vec<&'a str>,
     /// Linearizable ones first, and the fastest in the first cell before the others.
@@ -29,16 +26,16 @@ pub(super) struct Matrix<'a> {
 }
 
 impl<'a> Matrix<'a> {
-    pub(super) fn of(cells: &'a [Cell]) -> Self {
-        let lines = Line::fixed(cells);
+    pub(super) fn of(view: &'a View<'a>) -> Self {
+        let lines = view.fixed();
         let mut names = Vec::new();
-        for cell in cells {
+        for cell in view.cells() {
             if !names.contains(&&cell.cell[..]) {
                 names.push(&cell.cell[..]);
             }
         }
-        let mut ranked = Vec::from_iter(&lines);
-        let per_s = |line: &Line<'_>| line.value(THROUGHPUT).unwrap_or(0.0);
+        let mut ranked = Vec::from_iter(lines);
+        let per_s = |line: &Row<'_>| line.value(THROUGHPUT).unwrap_or(0.0);
         ranked.sort_by(|a, b| per_s(b).total_cmp(&per_s(a)));
         ranked.sort_by_key(|it| (names.iter().position(|name| *name == it.first.cell), it.is_eventual()));
         let mut systems = Vec::new();
@@ -47,7 +44,7 @@ impl<'a> Matrix<'a> {
                 systems.push(&line.first.system[..]);
             }
         }
-        Self { cells, lines, names, systems }
+        Self { view, lines, names, systems }
     }
 
     /// Leaves out a column. Its rows stay, because other systems may be compared through them.
@@ -60,8 +57,8 @@ impl<'a> Matrix<'a> {
     /// The value of a metric.
     pub(super) fn values(&self, metric: &str) -> Result<(Layout, Figures), String> {
         let quantity = grid::quantity(metric)?;
-        let layout = self.layout(|line| line.marked(bare(&quantity, &line.rounds)));
-        Ok((layout, grid::figures(&quantity, self.cells)))
+        let layout = self.layout(|line| line.marked(bare(&quantity, &line.cells)));
+        Ok((layout, grid::figures(&quantity, self.view)))
     }
 
     /// The throughputs relative to `base`, whose own column has its throughput.
@@ -73,8 +70,8 @@ impl<'a> Matrix<'a> {
         });
         let caption = format!(
             "Each number is the throughput relative to `{base}` in {}, above its 95% CI; the column of `{base}` has operations per second{}",
-            caption::rounds(self.cells),
-            caption::end(&layout, self.cells)
+            caption::rounds(self.view),
+            caption::end(&layout, self.view)
         );
         Ok(Layout { caption, ..layout })
     }
@@ -110,23 +107,23 @@ impl<'a> Matrix<'a> {
         }
     }
 
-    fn line(&self, name: &str, system: &str) -> Option<&Line<'a>> {
+    fn line(&self, name: &str, system: &str) -> Option<&Row<'a>> {
         self.lines.iter().find(|it| it.first.cell == name && it.first.system == system)
     }
 
     /// The ratio of a line's throughput with the doubt about it, or the throughput of the base itself.
-    fn relative(&self, line: &Line<'_>, base: &str) -> (Entry, Option<Compared>) {
+    fn relative(&self, line: &Row<'_>, base: &str) -> (Entry, Option<Compared>) {
         if line.first.system == base {
             return (line.marked(line.bare(THROUGHPUT)), None);
         }
         let compared = self
             .line(&line.first.cell, base)
-            .and_then(|base| Compared::of(self.cells, &line.cells, &base.cells, Metric::Throughput));
+            .and_then(|base| self.view.compared(line, base, Quantity::THROUGHPUT));
         let text = compared.as_ref().and_then(Compared::value).map_or(ABSENT.to_owned(), ratio);
         (line.marked(number(text)), compared)
     }
 
-    fn layout(&self, entry: impl Fn(&Line<'_>) -> Entry) -> Layout {
+    fn layout(&self, entry: impl Fn(&Row<'_>) -> Entry) -> Layout {
         let mut table = Table::of(&self.names).column(CELL, |name| word(label(name)));
         for system in &self.systems {
             table = table.titled(system, |name| self.line(name, system).map_or(number(ABSENT), &entry));

@@ -1,9 +1,9 @@
 //! The run of the plan `partitions`, beside the results of "Omni-Paxos: Breaking the Barriers of Partial Connectivity" (Ng, Haridi and
 //! Carbone, EuroSys 2023). These are taken from the data in the authors' artifact, for election timeouts of 500 ms.
 
-use crate::Cell;
+use crate::View;
 use crate::analysis::quantity::{Part, Quantity};
-use crate::analysis::view::Line;
+use crate::analysis::rows::Row;
 use crate::format::metrics::{SYSTEM, UNAVAILABLE};
 use crate::format::numbers::{ABSENT, nanoseconds};
 use crate::tables::builder::Table;
@@ -26,7 +26,7 @@ const TIMEOUT_NS: f64 = 150e6;
 /// A system that answers less than this share of its load during a partition is stuck.
 const STUCK_SHARE: f64 = 0.02;
 
-struct Row {
+struct Partition {
     /// The places in [`PARTITIONS`] and in [`CONTENDERS`].
     partition: usize,
     contender: usize,
@@ -34,8 +34,8 @@ struct Row {
     answered: f64,
 }
 
-pub(super) fn layout(cells: &[Cell]) -> Result<Layout, String> {
-    let mut rows = Line::all(cells).iter().map(row).collect::<Result<Vec<_>, _>>()?;
+pub(super) fn layout(view: &View<'_>) -> Result<Layout, String> {
+    let mut rows = view.rows().iter().map(row).collect::<Result<Vec<_>, _>>()?;
     rows.sort_by_key(|it| (it.partition, it.contender));
     Ok(Table::of(&rows)
         .titled("partition", |it| word(PARTITIONS[it.partition]))
@@ -51,7 +51,7 @@ pub(super) fn layout(cells: &[Cell]) -> Result<Layout, String> {
         .layout(String::new()))
 }
 
-fn row(line: &Line<'_>) -> Result<Row, String> {
+fn row(line: &Row<'_>) -> Result<Partition, String> {
     let (cell, has_option) = (line.first, !line.first.switches.is_empty());
     let foreign = || format!("{} is no part of the plan partitions", cell.key());
     let partition = PARTITIONS.iter().position(|name| cell.cell.starts_with(name)).ok_or_else(foreign)?;
@@ -60,9 +60,9 @@ fn row(line: &Line<'_>) -> Result<Row, String> {
     let median = |name| {
         // The last cut completes the partition.
         let figure = Quantity::named(name)?.at(Part::Fault(cell.faults.len().checked_sub(1)?));
-        figure.joined(&line.rounds).filter(|_| line.rounds.iter().all(|it| figure.of(it).is_some()))
+        figure.joined(&line.cells).filter(|_| line.cells.iter().all(|it| figure.of(it).is_some()))
     };
     let (unavailable_ns, answered) =
         median("unavailable").zip(median("meanwhile share")).ok_or("a partition was missed")?;
-    Ok(Row { partition, contender, unavailable_ns, answered })
+    Ok(Partition { partition, contender, unavailable_ns, answered })
 }

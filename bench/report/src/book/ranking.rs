@@ -1,14 +1,10 @@
 //! The table of the front page: one line for each system of a run that has a saturating load and a common rate.
 
 use super::caption;
-use crate::Cell;
 use crate::Verdict;
-use crate::analysis::{
-    capacity::{Capacity, capacities},
-    objective::Objective,
-    ratios::{self, Compared},
-    view::Line,
-};
+use crate::View;
+use crate::analysis::quantity::Quantity;
+use crate::analysis::{capacity::Capacity, objective::Objective, ratios::Compared, rows::Row};
 use crate::format::{
     metrics::{GUARANTEE, P50, P99, SYSTEM, THROUGHPUT},
     numbers::{ABSENT, count, ratio},
@@ -21,29 +17,28 @@ use crate::tables::{
 
 /// What a run has found for one system.
 pub(super) struct Ranked<'a> {
-    pub saturated: Line<'a>,
+    pub saturated: Row<'a>,
     /// Its saturated throughput relative to that of the base; `None` for the base.
     to_base: Option<Compared>,
     pub capacity: Option<Capacity<'a>>,
-    pub at_rate: Option<Line<'a>>,
+    pub at_rate: Option<Row<'a>>,
 }
 
 /// Linearizable systems come first, and the fastest of each kind before the others.
-pub(super) fn systems<'a>(cells: &'a [Cell], base: &str) -> Result<Vec<Ranked<'a>>, String> {
-    let (fixed, found) = (Line::fixed(cells), capacities(cells));
-    let rate = most_frequent_rate(&fixed);
+pub(super) fn systems<'a>(view: &View<'a>, base: &str) -> Result<Vec<Ranked<'a>>, String> {
+    let (fixed, found) = (view.fixed(), view.capacities());
+    let rate = most_frequent_rate(fixed);
     let saturated = Vec::from_iter(fixed.iter().filter(|it| it.first.is_closed_loop()));
     if saturated.iter().any(|it| it.first.cell != saturated[0].first.cell) {
         return Err("several cells have a closed loop: choose one with `in CELL,…`".to_owned());
     }
     let of_base = saturated.iter().find(|it| it.first.system == base);
     let of_base = of_base.ok_or_else(|| format!("the chosen cells have no closed loop of {base:?}"))?;
-    let ranked = |line: &&Line<'a>| {
+    let ranked = |line: &&Row<'a>| {
         let system = &line.first.system;
         Ranked {
             saturated: (*line).clone(),
-            to_base: Compared::of(cells, &line.cells, &of_base.cells, ratios::Metric::Throughput)
-                .filter(|_| system != base),
+            to_base: view.compared(line, of_base, Quantity::THROUGHPUT).filter(|_| system != base),
             capacity: found.iter().find(|it| it.system == system).cloned(),
             at_rate: fixed
                 .iter()
@@ -60,15 +55,15 @@ pub(super) fn systems<'a>(cells: &'a [Cell], base: &str) -> Result<Vec<Ranked<'a
 }
 
 /// The lowest of the rates that most rows have. Their cells may differ, because a cell with one rate does not name it.
-fn most_frequent_rate(lines: &[Line<'_>]) -> Option<f64> {
+fn most_frequent_rate(lines: &[Row<'_>]) -> Option<f64> {
     let rates = || lines.iter().filter_map(|it| it.first.offered_per_s);
     let rows = |rate: &f64| rates().filter(|other| other == rate).count();
     rates().max_by(|a, b| rows(a).cmp(&rows(b)).then(b.total_cmp(a)))
 }
 
-pub(super) fn layout(cells: &[Cell], base: &str) -> Result<Layout, String> {
-    let all = systems(cells, base)?;
-    let objective = cells.iter().find_map(Objective::of).map(Objective::in_words).unwrap_or_default();
+pub(super) fn layout(view: &View<'_>, base: &str) -> Result<Layout, String> {
+    let all = systems(view, base)?;
+    let objective = view.cells().find_map(Objective::of).map(Objective::in_words).unwrap_or_default();
     let is_saturated = all.iter().all(|it| it.saturated.first.is_saturating());
     let throughput = if is_saturated { "saturated /s" } else { "throughput /s" };
     let mut table = Table::of(&all)
@@ -82,7 +77,7 @@ pub(super) fn layout(cells: &[Cell], base: &str) -> Result<Layout, String> {
         .titled(&format!("capacity /s, {objective}"), Ranked::capacity)
         .if_known();
     for metric in [P50, P99] {
-        let entry = |it: &Line<'_>| it.marked(it.bare(metric));
+        let entry = |it: &Row<'_>| it.marked(it.bare(metric));
         table = table.column(metric, |it| it.at_rate.as_ref().map_or(number(ABSENT), entry)).if_known();
     }
     let at_rate = all.iter().find_map(|it| it.at_rate.as_ref()?.first.offered_per_s);
@@ -91,9 +86,9 @@ pub(super) fn layout(cells: &[Cell], base: &str) -> Result<Layout, String> {
     let layout = layout.layout(String::new());
     let caption = format!(
         "Numbers are medians of {}{}, and each ratio has its 95% CI{}",
-        caption::rounds(cells),
+        caption::rounds(view),
         at_rate.unwrap_or_default(),
-        caption::end(&layout, cells)
+        caption::end(&layout, view)
     );
     Ok(Layout { caption, ..layout })
 }
@@ -122,6 +117,7 @@ impl Ranked<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Cell;
     use crate::testing::{cell_of, searched};
     use crate::{Validity, tables::markdown};
 
@@ -144,22 +140,22 @@ mod tests {
         let mut weak = measured("gossip", [9e3, 18e3]);
         weak.iter_mut().for_each(|cell| cell.freshness.promise = Some("eventual".into()));
         let mut cells = [weak, measured("pbft", [1e3, 2.02e3]), measured("raft", [4e3, 8e3])].concat();
-        let table = layout(&cells, "raft").unwrap();
+        let table = layout(&View::of(&cells), "raft").unwrap();
         assert_eq!(table.row(0), ["`raft`", "linearizable", "6k", "1", "2k", "184 µs", "1.23 ms"]);
         assert_eq!(table.headings[2], "throughput /s", "64 outstanding requests need not saturate a system");
         assert_eq!(table.column(1), ["linearizable", "linearizable", "eventual"]);
         assert_eq!(table.column(3)[1], "0.25× (0.23–0.27)");
         assert!(!markdown::table(&table).contains("<br>") && table.caption.contains("at 500 operations"));
         cells.last_mut().unwrap().validity = Validity::Suspect;
-        let table = layout(&cells, "raft").unwrap();
+        let table = layout(&View::of(&cells), "raft").unwrap();
         assert!(table.row(0)[6] == "1.23 ms?" && table.caption.ends_with("a round is suspect."));
     }
 
     #[test]
     fn a_missing_base_and_a_second_closed_loop_are_refused() {
         let mut cells = measured("raft", [4e3, 8e3]);
-        assert!(layout(&cells, "abd").unwrap_err().contains("\"abd\""));
+        assert!(layout(&View::of(&cells), "abd").unwrap_err().contains("\"abd\""));
         cells.push(cell_of("raft", 1, 9.0).named("other"));
-        assert!(layout(&cells, "raft").unwrap_err().contains("several cells"));
+        assert!(layout(&View::of(&cells), "raft").unwrap_err().contains("several cells"));
     }
 }

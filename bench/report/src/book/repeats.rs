@@ -3,6 +3,7 @@
 use super::caption;
 use super::ranking::{self, Ranked};
 use crate::Run;
+use crate::View;
 use crate::format::{
     metrics::{P50, P99, SYSTEM, THROUGHPUT},
     numbers::ABSENT,
@@ -33,10 +34,10 @@ impl<'a> Repeats<'a> {
         if others.iter().all(|run| run.manifest.plan != *plan) {
             return Err(format!("no run of the plan {plan:?} is in results/{REPEATS}"));
         }
-        let others = others.iter().map(|run| Ok((run, ranking::systems(&run.cells, base)?)));
+        let others = others.iter().map(|run| Ok((run, ranking::systems(&View::of(&run.cells), base)?)));
         let mut others = others.collect::<Result<Vec<_>, String>>()?;
         others.sort_by_key(|(run, _)| run.manifest.plan != *plan);
-        Ok(Self { published, base, systems: ranking::systems(&published.cells, base)?, others })
+        Ok(Self { published, base, systems: ranking::systems(&View::of(&published.cells), base)?, others })
     }
 
     /// A column for each run, also of another plan. `link` leads to their folder.
@@ -53,10 +54,10 @@ impl<'a> Repeats<'a> {
             };
             table = table.titled(&heading, |it| same(it, systems).map_or(number(ABSENT), Ranked::ratio));
         }
-        let cells = Vec::from_iter(self.others.iter().flat_map(|(run, _)| run.cells.clone()));
+        let view = View::with(self.others.iter().flat_map(|(run, _)| &run.cells).collect());
         let caption = format!("Each number is the ratio to the throughput of `{base}`, with its 95% CI.");
         let table = markdown::wide_table(table.layout(caption));
-        format!("{table}In [the other runs]({link}), {}.\n", caption::verdicts(&cells))
+        format!("{table}In [the other runs]({link}), {}.\n", caption::verdicts(&view))
     }
 
     /// The figures of the runs of the same plan, relative to the published ones.

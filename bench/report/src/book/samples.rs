@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::View;
 use crate::analysis::objective::Objective;
 use crate::format::quantiles::is_published;
 use crate::{Cell, Quantiles, Run, Slice};
@@ -35,9 +36,9 @@ fn visit(cell: &mut Cell, mut change: impl FnMut(usize, &mut Quantiles)) {
 }
 
 /// The slices of these rows. A slice keeps its median in any case, so that a chart can show a fault.
-pub(super) fn slices(run: &Run, cells: &[Cell]) -> Result<Vec<Slice>, String> {
+pub(super) fn slices(run: &Run, view: &View<'_>) -> Result<Vec<Slice>, String> {
     let mut rates_per_s: BTreeMap<(&str, &str), f64> = BTreeMap::new();
-    for cell in cells {
+    for cell in view.cells() {
         *rates_per_s.entry((&cell.cell, &cell.system)).or_default() +=
             cell.response_ns.count as f64 * 1e3 / cell.window_ms();
     }

@@ -5,15 +5,15 @@
 
 use super::{axis::Axis, lines, plot::Chart};
 use crate::Cell;
+use crate::View;
 use crate::format::numbers::{count, nanoseconds};
 
-pub(super) fn chart(cells: &[Cell]) -> Chart {
+pub(super) fn chart(view: &View<'_>) -> Chart {
     let place = |cell: &Cell| cell.series().zip(cell.load.strip_prefix("closed:")?.parse().ok());
     let plot = |title: &str, quantile: fn(&Cell) -> Option<u64>| {
         let both = |cell: &Cell| cell.throughput_per_s.zip(quantile(cell));
-        let mut latencies = lines::lines(cells, place, |cell| Some(both(cell)?.1 as f64));
-        for (line, rates) in latencies.iter_mut().zip(lines::lines(cells, place, |cell| Some(both(cell)?.0)))
-        {
+        let mut latencies = lines::lines(view, place, |cell| Some(both(cell)?.1 as f64));
+        for (line, rates) in latencies.iter_mut().zip(lines::lines(view, place, |cell| Some(both(cell)?.0))) {
             line.points.iter_mut().zip(rates.points).for_each(|(point, rate)| point.x = rate.y.median);
         }
         let y = Axis::logarithmic(title, nanoseconds, lines::ys(&latencies));
@@ -40,9 +40,9 @@ mod tests {
             let load = format!("closed:{clients}");
             Cell { load: load.clone(), ..cell_of("raft", 1, per_s) }.named(format!("cell/load={load}"))
         });
-        let Chart { figures, key } = chart(&cells);
+        let Chart { figures, key } = chart(&View::of(&cells));
         let line = &figures[0].plots[0].1.last().unwrap().lines[0];
         assert_eq!(Vec::from_iter(line.iter().map(|point| point.0)), [100.0, 900.0, 700.0]);
-        assert!(key.starts_with("closed loops") && chart(&cells[..1]).figures.is_empty());
+        assert!(key.starts_with("closed loops") && chart(&View::of(&cells[..1])).figures.is_empty());
     }
 }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{ChartError, bars::Bars, sheet::Sheet};
+use super::{bars::Bars, sheet::Sheet};
+use crate::View;
 use crate::format::numbers::count;
-use crate::format::origin::Origin;
 use crate::{Cell, spread::Spread};
 
 /// One system: its name, and the median processor time of each of [`ROLES`], in microseconds.
@@ -14,13 +14,8 @@ const ROLES: [&str; 4] = ["load generators", "leader", "followers", "all replica
 const ROLES_WITH_ROTATION: [&str; 4] =
     ["load generators", "leader or busiest", "other replicas", "all replicas"];
 
-/// The chart of one cell; `None` if no processor time was measured in it.
-pub fn draw(name: &str, cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    Ok(draw_on(Sheet::PAGE.of(&Origin::of(cells)), name, cells))
-}
-
-pub(crate) fn draw_on(sheet: Sheet<'_>, name: &str, cells: &[Cell]) -> Option<String> {
-    let own: Vec<&Cell> = cells.iter().filter(|cell| cell.cell == name).collect();
+pub(crate) fn draw_on(sheet: Sheet<'_>, name: &str, view: &View<'_>) -> Option<String> {
+    let own: Vec<&Cell> = view.cells().filter(|cell| cell.cell == name).collect();
     let systems = BTreeSet::from_iter(own.iter().map(|cell| &cell.system[..]));
     let mut bars: Vec<Bar> = systems.into_iter().filter_map(|system| bar(system, &own)).collect();
     bars.sort_by(|a, b| a.1.iter().sum::<f64>().total_cmp(&b.1.iter().sum()));
@@ -53,14 +48,18 @@ mod tests {
     use super::*;
     use crate::testing::cell_of;
 
+    fn draw(name: &str, cells: &[Cell]) -> Option<String> {
+        draw_on(Sheet::PAGE, name, &View::of(cells))
+    }
+
     #[test]
     fn the_cheapest_system_is_first_and_has_its_total() {
         let mut cells = [cell_of("raft", 1, 1.0), cell_of("abd", 1, 1.0)];
         cells[1].cpu_us_per_op = Some(60.0);
-        let chart = draw("saturated", &cells).unwrap().unwrap();
+        let chart = draw("saturated", &cells).unwrap();
         assert!(chart.find("abd").unwrap() < chart.find("raft").unwrap(), "{chart}");
         assert!(chart.contains("81.4"), "{chart}");
-        assert!(draw("another", &cells).unwrap().is_none());
+        assert!(draw("another", &cells).is_none());
     }
 
     #[test]
@@ -69,10 +68,7 @@ mod tests {
             let mut cell = Cell { cpu_us_per_op: Some(100.0), ..cell_of("etcd", 1, 1.0) };
             (cell.cpu_us_per_op_by_role.client, cell.cpu_us_per_op_by_role.leader) = (Some(10.0), leader);
             assert_eq!(bar("etcd", &[&cell]).unwrap().1, parts);
-            assert_eq!(
-                draw("saturated", &[cell]).unwrap().unwrap().contains("all replicas"),
-                leader.is_none()
-            );
+            assert_eq!(draw("saturated", &[cell]).unwrap().contains("all replicas"), leader.is_none());
         }
     }
 }

@@ -1,12 +1,13 @@
 //! The slowest request over time, with slow syncs, snapshots and elections marked. The rounds of a row follow each other.
 
 use super::{
-    COLOURS, ChartError, Colour,
+    COLOURS, Colour,
     axis::{Axis, plain},
     colours,
     plot::{Chart, Figure, Mark, Series},
     sheet::Look,
 };
+use crate::View;
 use crate::format::{
     course::{Course, MarkKind},
     numbers::nanoseconds,
@@ -24,14 +25,9 @@ const MARKS: [(MarkKind, &str, Colour); 3] = [
 /// The rounds of one cell and system.
 type Rounds<'a> = Vec<(&'a Cell, &'a Course)>;
 
-/// A figure for each cell and system in these rows; `None` if no row has a course.
-pub fn draw(cells: &[Cell], courses: &[Course]) -> Result<Option<String>, ChartError> {
-    Ok(chart(cells, courses).on_page(cells))
-}
-
-pub(super) fn chart(cells: &[Cell], courses: &[Course]) -> Chart {
+pub(super) fn chart(view: &View<'_>, courses: &[Course]) -> Chart {
     let course = |cell: &Cell| courses.iter().find(|course| course.key() == cell.key());
-    let figures: Vec<Rounds<'_>> = rounds(cells)
+    let figures: Vec<Rounds<'_>> = rounds(view)
         .into_iter()
         .map(|rounds| rounds.into_iter().filter_map(|cell| Some((cell, course(cell)?))).collect())
         .filter(|rounds: &Rounds<'_>| !rounds.is_empty())

@@ -1,13 +1,12 @@
 //! Ratios with their intervals: a row for each pair that is compared, and a panel for each figure. The same run yields the same bytes.
 
 use super::{
-    COLOURS, ChartError, Colour,
+    COLOURS, Colour,
     sheet::{Anchor, Canvas, Look, Sheet},
 };
-use crate::analysis::ratios::Ratio;
+use crate::analysis::{ratios::Compared, view::pairs::RatioTable};
 use crate::format::numbers::ratio;
 use crate::statistics::Estimate;
-use crate::tables::ratio_table::RatioTable;
 
 const MARGIN: i32 = 8;
 /// Room beside each panel.
@@ -15,14 +14,9 @@ const GAP: i32 = 14;
 const KEY: &str = "dark: the 95% CI excludes 1; hollow: a round is not VALID, or it failed the consistency check; arrow: the interval is cut";
 const UNCERTAIN: Colour = Colour(185, 185, 185);
 
-/// The chart of a comparison, as SVG; `None` if no ratio has an interval.
-pub fn draw(comparison: &RatioTable) -> Result<Option<String>, ChartError> {
-    Ok(draw_on(Sheet::PAGE, comparison))
-}
-
 /// On a page the panels stand side by side, and in a column one above the other.
 pub(crate) fn draw_on(sheet: Sheet<'_>, comparison: &RatioTable) -> Option<String> {
-    if comparison.rows.iter().flat_map(|row| &row.ratios).all(|it| it.ratio.change.is_none()) {
+    if comparison.rows.iter().flat_map(|row| &row.ratios).all(|it| it.change.is_none()) {
         return None;
     }
     let (line, panels) = (sheet.line(), comparison.metrics.len() as i32);
@@ -39,13 +33,13 @@ pub(crate) fn draw_on(sheet: Sheet<'_>, comparison: &RatioTable) -> Option<Strin
         for ((panel, metric), number) in comparison.metrics.iter().enumerate().zip(0..) {
             let (left, top) =
                 (names_width + width * (number % columns) + GAP, MARGIN + height * (number / columns));
-            let tick = outer_tick(comparison.rows.iter().map(|row| &row.ratios[panel].ratio));
+            let tick = outer_tick(comparison.rows.iter().map(|row| &row.ratios[panel]));
             // The place of a ratio on the logarithmic scale. A longer interval ends at the edge of the panel.
             let x = |ratio: f64| {
                 let share = (ratio.ln() / (2.0 * tick.ln())).clamp(-1.0, 1.0);
                 left + (f64::from(width - 2 * GAP) * f64::midpoint(share, 1.0)) as i32
             };
-            canvas.aligned(metric.name(), (x(1.0), top), Anchor::Middle);
+            canvas.aligned(metric.stem(), (x(1.0), top), Anchor::Middle);
             for (tick, grey) in [(1.0 / tick, 220), (1.0, 100), (tick, 220)] {
                 let ends = [tops[0] - 4, tops[names.len()]].map(|y| (x(tick), top + y));
                 canvas.path(ends, Look::thin(Colour(grey, grey, grey)));
@@ -59,7 +53,7 @@ pub(crate) fn draw_on(sheet: Sheet<'_>, comparison: &RatioTable) -> Option<Strin
                 if number % columns == 0 {
                     canvas.lines(name, (MARGIN, top + y));
                 }
-                draw_ratio(canvas, &row.ratios[panel].ratio, top + y + line / 3, x);
+                draw_ratio(canvas, &row.ratios[panel], top + y + line / 3, x);
             }
         }
         canvas.lines(&key, (MARGIN, key_top));
@@ -67,14 +61,14 @@ pub(crate) fn draw_on(sheet: Sheet<'_>, comparison: &RatioTable) -> Option<Strin
 }
 
 /// The ratio halfway between 1 and the edge of a panel: the smallest power of two with which all these ratios are inside.
-fn outer_tick<'a>(ratios: impl Iterator<Item = &'a Ratio>) -> f64 {
+fn outer_tick<'a>(ratios: impl Iterator<Item = &'a Compared>) -> f64 {
     let largest =
         ratios.filter_map(|ratio| Some(ratio.change.as_ref()?.value.abs().exp())).fold(4.0, f64::max);
     largest.sqrt().log2().ceil().exp2()
 }
 
 /// Draws a ratio as a dot on its interval.
-fn draw_ratio(canvas: &mut Canvas, ratio: &Ratio, y: i32, x: impl Fn(f64) -> i32) {
+fn draw_ratio(canvas: &mut Canvas, ratio: &Compared, y: i32, x: impl Fn(f64) -> i32) {
     let Some(change @ Estimate { value, interval }) = &ratio.change else { return };
     let look = Look::of(if change.is_significant() { COLOURS[0] } else { UNCERTAIN }, 0);
     canvas.path([interval.start(), interval.end()].map(|end| (x(end.exp()), y)), look);
@@ -83,14 +77,19 @@ fn draw_ratio(canvas: &mut Canvas, ratio: &Ratio, y: i32, x: impl Fn(f64) -> i32
             canvas.arrow((x(edge), y), (direction, 0), look.colour);
         }
     }
-    canvas.mark((x(value.exp()), y), 4, !ratio.usable, look);
+    canvas.mark((x(value.exp()), y), 4, !ratio.is_usable(), look);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tables::ratio_table::settings;
+    use crate::View;
+    use crate::analysis::view::pairs::settings;
     use crate::{Cell, testing::cell_of};
+
+    fn draw(table: &RatioTable) -> Option<String> {
+        draw_on(Sheet::PAGE, table)
+    }
 
     #[test]
     fn each_setting_has_a_row_and_a_run_with_one_round_has_no_chart() {
@@ -100,10 +99,10 @@ mod tests {
                 .flat_map(|round| [cell("default", round, 100.0), cell("no-batching", round, 20.0)])
                 .collect()
         };
-        let chart = draw(&settings(&rounds(6), "default")).unwrap().unwrap();
+        let chart = draw(&settings(&View::of(&rounds(6)), "default")).unwrap();
         assert!(chart.contains("raft no-batching") && chart.contains("throughput"), "{chart}");
         assert!(chart.contains("0.25×"), "the scale contains a ratio of 0.2: {chart}");
-        assert_eq!(draw(&settings(&rounds(6), "default")).unwrap().unwrap(), chart);
-        assert!(draw(&settings(&rounds(1), "default")).unwrap().is_none());
+        assert_eq!(draw(&settings(&View::of(&rounds(6)), "default")).unwrap(), chart);
+        assert!(draw(&settings(&View::of(&rounds(1)), "default")).is_none());
     }
 }

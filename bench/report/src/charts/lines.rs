@@ -9,6 +9,7 @@ use super::{
     plot::{Chart, Figure, Mark, SERIES_MAX, Series},
     sheet::Look,
 };
+use crate::View;
 use crate::analysis::doubt::Doubt;
 use crate::{Cell, format::place::Place, spread::Spread};
 
@@ -58,14 +59,14 @@ pub(super) struct Line<'a> {
 }
 
 /// The lines of these rows. `place` gives the name of a row's cell without the parameter, and the parameter; `figure` is what is drawn.
-pub(super) fn lines(
-    cells: &[Cell],
+pub(super) fn lines<'a>(
+    view: &View<'a>,
     place: impl Fn(&Cell) -> Option<(String, f64)>,
     figure: impl Fn(&Cell) -> Option<f64>,
-) -> Vec<Line<'_>> {
+) -> Vec<Line<'a>> {
     // Numbers that are not negative have the order of their bits.
     let mut groups: BTreeMap<(String, &str), BTreeMap<u64, Vec<&Cell>>> = BTreeMap::new();
-    for cell in cells.iter().filter(|cell| cell.fault_schedule.is_none()) {
+    for cell in view.cells().filter(|cell| cell.fault_schedule.is_none()) {
         if let Some((name, x)) = place(cell) {
             groups.entry((name, &cell.system)).or_default().entry(x.to_bits()).or_default().push(cell);
         }

@@ -4,27 +4,22 @@
 use std::collections::BTreeSet;
 
 use super::{
-    ChartError,
     axis::Axis,
     lines::{self, Line, Point, names},
     plot::{Chart, Span},
     sheet::Sheet,
 };
-use crate::analysis::{
-    capacity::{Capacity, capacities},
-    doubt::Doubt,
-    objective::Objective,
-    ratios::Metric,
-};
+use crate::View;
+use crate::analysis::quantity::Quantity;
+use crate::analysis::{capacity::Capacity, doubt::Doubt, objective::Objective};
 use crate::format::{
     latencies::{Latencies, Times},
     metrics::OFFERED,
     numbers::{ABSENT, count, nanoseconds},
-    origin::Origin,
 };
 use crate::tables::layout::{Entry, Layout, number};
 use crate::tables::{builder::Table, capacity::failures};
-use crate::{Cell, LatencyRecord, spread::Spread};
+use crate::{Cell, spread::Spread};
 
 /// Tables and axes end at this latency: the system did not keep up, so they depend on the duration of the measurement.
 const LATENCY_NS_MAX: f64 = 1e9;
@@ -37,12 +32,12 @@ const LABEL_ROOM: f64 = 1.6;
 const FULL_SHARE: f64 = 0.8;
 
 /// The 99th percentiles of the systems whose rates vary, with a row for each rate. `None` if there are none.
-pub fn layout(cells: &[Cell]) -> Option<Layout> {
-    let lines = lines(cells, Metric::P99);
+pub fn layout(view: &View<'_>) -> Option<Layout> {
+    let lines = lines(view, Quantity::P99);
     let points = || lines.iter().flat_map(|line| &line.points);
     let rates = Vec::from_iter(BTreeSet::from_iter(points().map(|point| point.x as u64)));
-    let (capacities, noun) = (capacities(cells), Origin::of(cells).noun());
-    let pass = |line: &Line<'_>, point: &Point<'_>| pass_despite_median(capacity(&capacities, line)?, point);
+    let (capacities, noun) = (view.capacities(), view.origin.noun());
+    let pass = |line: &Line<'_>, point: &Point<'_>| pass_despite_median(capacity(capacities, line)?, point);
     let mut table = Table::of(&rates).column(OFFERED, |rate| number(count(*rate as f64)));
     for (line, name) in lines.iter().zip(names(&lines)) {
         let point = |rate: &u64| line.points.iter().find(|point| point.x as u64 == *rate);
@@ -75,7 +70,7 @@ fn capacity<'a>(all: &'a [Capacity<'a>], line: &Line<'_>) -> Option<&'a Capacity
 /// The p99 with which a rate became the capacity, in words, if the median of its measurements exceeds the objective.
 fn pass_despite_median(capacity: &Capacity<'_>, point: &Point<'_>) -> Option<String> {
     let passed_ns =
-        Metric::P99.of(capacity.passed().filter(|cell| cell.offered_per_s == Some(point.x))?)?;
+        Quantity::P99.comparable(capacity.passed().filter(|cell| cell.offered_per_s == Some(point.x))?)?;
     let limit_ns = capacity.objective.limit_ns() as f64;
     (passed_ns <= limit_ns && point.y.median > limit_ns)
         .then(|| format!("passed with {}", nanoseconds(passed_ns)))
@@ -83,19 +78,19 @@ fn pass_despite_median(capacity: &Capacity<'_>, point: &Point<'_>) -> Option<Str
 
 /// The lines of a chart. Listed rates are preferred to those of searches, which differ from round to round. In a run of several
 /// rounds, a rate of a single one is left out.
-fn curves<'a>(cells: &'a [Cell], latencies: &Latencies, quantile: Metric) -> Vec<Line<'a>> {
+fn curves<'a>(view: &'a View<'a>, latencies: &Latencies, quantile: &Quantity) -> Vec<Line<'a>> {
     let is_searched = |line: &Line<'_>| Objective::of(line.points[0].cells[0]).is_some();
-    let mut lines = lines(cells, quantile);
+    let mut lines = lines(view, quantile);
     if !lines.iter().all(is_searched) {
         lines.retain(|line| !is_searched(line));
     }
-    let has_rounds = cells.iter().any(|cell| cell.round != cells[0].round);
+    let has_rounds = view.cells().any(|cell| cell.round != view.cells[0].round);
     for line in &mut lines {
         line.points.retain(|it| !has_rounds || it.cells.iter().any(|cell| cell.round != it.cells[0].round));
         for point in &mut line.points {
             let merged = latencies.merged(&point.cells, Times::Responses);
             let merged = merged.map(|response_ns| Cell { response_ns, ..point.cells[0].clone() });
-            if let Some(ns) = merged.and_then(|merged| quantile.of(&merged)) {
+            if let Some(ns) = merged.and_then(|merged| quantile.comparable(&merged)) {
                 (point.y.median, line.is_merged) = (ns, true);
             }
         }
@@ -104,28 +99,14 @@ fn curves<'a>(cells: &'a [Cell], latencies: &Latencies, quantile: Metric) -> Vec
     lines
 }
 
-/// The chart of a latency of the systems whose rates vary, as SVG, with the median of the rounds at each rate; `None` if there are none.
-pub fn draw(cells: &[Cell], quantile: Metric) -> Result<Option<String>, ChartError> {
-    draw_merged(cells, &[], quantile)
-}
-
-/// The same with the quantile of the merged histograms at each rate, where `records` has them.
-pub fn draw_merged(
-    cells: &[Cell],
-    records: &[LatencyRecord],
-    quantile: Metric,
-) -> Result<Option<String>, ChartError> {
-    Ok(chart(cells, &Latencies::of(records), quantile).on_page(cells))
-}
-
 /// The p99 for the book. A few systems share one figure, with the medians of their rounds as in its tables.
-pub(crate) fn published(cells: &[Cell], latencies: &Latencies) -> Option<String> {
-    let lines = curves(cells, &Latencies::default(), Metric::P99);
+pub(crate) fn published(view: &View<'_>, latencies: &Latencies) -> Option<String> {
+    let lines = curves(view, &Latencies::default(), Quantity::P99);
     let systems = BTreeSet::from_iter(lines.iter().map(|line| line.system));
     if systems.len() != lines.len() || !(1..=LABELLED_MAX).contains(&lines.len()) {
-        return chart(cells, latencies, Metric::P99).on_page(cells);
+        return chart(view, latencies, Quantity::P99).on_page(view);
     }
-    let objective = cells.iter().find_map(Objective::of).filter(|it| it.quantile() == Metric::P99.name());
+    let objective = view.cells().find_map(Objective::of).filter(|it| it.quantile() == Quantity::P99.stem());
     let limit_ns = objective.map(|it| it.limit_ns() as f64);
     let rates = lines::xs(&lines).flat_map(|rate| [rate, LABEL_ROOM * rate]);
     let times = lines::ys(&lines).map(|ns| ns.min(LATENCY_NS_MAX)).chain(limit_ns);
@@ -139,7 +120,7 @@ pub(crate) fn published(cells: &[Cell], latencies: &Latencies) -> Option<String>
         let name = format!("cores over {:.0} % busy", 100.0 * FULL_SHARE);
         chart.figures[0].shaded.push(Span { name, from, to: f64::MAX });
     }
-    chart.draw(Sheet::FRONT.of(&Origin::of(cells)))
+    chart.draw(Sheet::FRONT.of(&view.origin))
 }
 
 /// The lowest rate from which on every curve had full cores. There, a latency shows the wait for a core more than the protocol.
@@ -160,21 +141,21 @@ fn full_from_per_s(lines: &[Line<'_>]) -> Option<f64> {
     from_per_s
 }
 
-pub(crate) fn chart(cells: &[Cell], latencies: &Latencies, quantile: Metric) -> Chart {
-    let mut lines = curves(cells, latencies, quantile);
+pub(crate) fn chart(view: &View<'_>, latencies: &Latencies, quantile: &Quantity) -> Chart {
+    let mut lines = curves(view, latencies, quantile);
     if lines.is_empty() {
         return Chart::default();
     }
-    let capacities = capacities(cells);
+    let capacities = view.capacities();
     for line in &mut lines {
-        let passed_per_s = capacity(&capacities, line).and_then(Capacity::passed_per_s);
+        let passed_per_s = capacity(capacities, line).and_then(Capacity::passed_per_s);
         line.marked = line.points.iter().find(|it| Some(it.x) == passed_per_s).map(|it| (it.x, it.y.median));
     }
     let objective = capacities.iter().find(|capacity| capacity.cell == lines[0].cell).map(|it| it.objective);
-    let objective = objective.filter(|objective| objective.quantile() == quantile.name());
+    let objective = objective.filter(|objective| objective.quantile() == quantile.stem());
     let limit_ns = objective.map(|objective| objective.limit_ns() as f64);
     let x = Axis::logarithmic("operations offered per second", count, lines::xs(&lines));
-    let title = format!("{} response time", quantile.name());
+    let title = format!("{} response time", quantile.stem());
     let y = Axis::logarithmic(
         title,
         nanoseconds,
@@ -184,8 +165,8 @@ pub(crate) fn chart(cells: &[Cell], latencies: &Latencies, quantile: Metric) -> 
 }
 
 /// The line of each system and cell whose rates vary.
-fn lines(cells: &[Cell], quantile: Metric) -> Vec<Line<'_>> {
-    lines::lines(cells, |cell| cell.series().zip(cell.offered_per_s), |cell| quantile.of(cell))
+fn lines<'a>(view: &View<'a>, quantile: &Quantity) -> Vec<Line<'a>> {
+    lines::lines(view, |cell| cell.series().zip(cell.offered_per_s), |cell| quantile.comparable(cell))
 }
 
 #[cfg(test)]
@@ -193,6 +174,10 @@ mod tests {
     use super::*;
     use crate::Validity;
     use crate::testing::{cell_of, constant, latencies, searched};
+
+    fn draw(cells: &[Cell], quantile: &Quantity) -> Option<String> {
+        chart(&View::of(cells), &Latencies::default(), quantile).draw(Sheet::PAGE)
+    }
 
     fn at(system: &str, rate_per_s: f64) -> Cell {
         cell_of(system, 1, rate_per_s).offered(rate_per_s).named(format!("rates/load=open:{rate_per_s}"))
@@ -202,10 +187,10 @@ mod tests {
     fn each_system_with_several_rates_has_a_line() {
         let rates = |system: &str| [1_000.0, 2_000.0, 4_000.0].map(|rate| at(system, rate));
         let cells = [rates("raft").to_vec(), rates("pbft").to_vec(), vec![at("abd", 1_000.0)]].concat();
-        let svg = draw(&cells, Metric::P99).unwrap().unwrap();
+        let svg = draw(&cells, Quantity::P99).unwrap();
         assert!(svg.contains("raft") && svg.contains("pbft") && !svg.contains("abd"), "{svg}");
-        assert_eq!(draw(&cells, Metric::P99).unwrap().unwrap(), svg);
-        let table = layout(&cells).unwrap();
+        assert_eq!(draw(&cells, Quantity::P99).unwrap(), svg);
+        let table = layout(&View::of(&cells)).unwrap();
         assert_eq!(table.headings, ["offered\n/s", "pbft", "raft"]);
         assert_eq!(table.column(0), ["1k", "2k", "4k"]);
     }
@@ -216,8 +201,9 @@ mod tests {
         let rounds =
             |rate_per_s| [round(1, rate_per_s, 2), round(2, rate_per_s, 40), round(3, rate_per_s, 1)];
         let cells = [&rounds(1_000.0)[..], &rounds(2_000.0), &[round(1, 4_000.0, 3)]].concat();
-        let records: Vec<LatencyRecord> = cells.iter().flat_map(latencies).collect();
-        let points = &curves(&cells, &Latencies::of(&records), Metric::P99)[0].points;
+        let records: Vec<crate::LatencyRecord> = cells.iter().flat_map(latencies).collect();
+        let view = View::of(&cells);
+        let points = &curves(&view, &Latencies::of(&records), Quantity::P99)[0].points;
         assert_eq!(points.len(), 2, "the rate of a single round is left out");
         let y = points[0].y;
         assert_eq!([y.min, y.median, y.max].map(|ns| (ns / 1e6).round()), [1.0, 40.0, 40.0]);
@@ -226,9 +212,9 @@ mod tests {
     #[test]
     fn a_cut_value_has_an_arrow_and_an_invalid_point_a_cross() {
         let mut cells = [at("raft", 1_000.0), at("raft", 2_000.0)];
-        let plain = draw(&cells, Metric::P99).unwrap().unwrap();
+        let plain = draw(&cells, Quantity::P99).unwrap();
         (cells[1].response_ns.p99, cells[1].validity) = (Some(6_030_000_000), Validity::Invalid);
-        let svg = draw(&cells, Metric::P99).unwrap().unwrap();
+        let svg = draw(&cells, Quantity::P99).unwrap();
         assert!(
             ["6.03 s", "arrow", "INVALID"].iter().all(|it| svg.contains(it) && !plain.contains(it)),
             "{svg}"
@@ -241,7 +227,7 @@ mod tests {
     fn the_book_names_equal_lines_at_their_ends_one_below_the_other() {
         let systems = ["abd", "gossip", "multi-paxos", "pbft", "raft"];
         let cells = systems.map(|system| [1e3, 4e3].map(|rate| at(system, rate))).concat();
-        let svg = published(&cells, &Latencies::default()).unwrap();
+        let svg = published(&View::of(&cells), &Latencies::default()).unwrap();
         let place = |system: &str| {
             let before = svg.split_once(&format!(">\n{system}\n")).unwrap().0.rsplit_once("<text").unwrap().1;
             let numbers = Vec::from_iter(before.split('"').filter_map(|it| it.parse::<i32>().ok()));
@@ -260,7 +246,7 @@ mod tests {
                 cell.busiest.machine = Some(share);
                 cell.interference.foreign_share = Some(0.05);
             }
-            full_from_per_s(&lines(&cells, Metric::P99))
+            full_from_per_s(&lines(&View::of(&cells), Quantity::P99))
         };
         assert_eq!(from([0.4, 0.9, 0.9, 0.9]), Some(4e3));
         assert_eq!(from([0.9, 0.9, 0.4, 0.9]), Some(2e3));
@@ -270,24 +256,25 @@ mod tests {
 
     #[test]
     fn a_run_with_one_rate_has_no_chart() {
-        assert!(draw(&[at("raft", 1_000.0), cell_of("raft", 1, 1.0)], Metric::P50).unwrap().is_none());
-        assert!(draw(&[], Metric::P50).unwrap().is_none());
+        assert!(draw(&[at("raft", 1_000.0), cell_of("raft", 1, 1.0)], Quantity::P50).is_none());
+        assert!(draw(&[], Quantity::P50).is_none());
     }
 
     #[test]
     fn a_rate_shows_its_failed_operations() {
-        let table = layout(&[at("raft", 1_000.0), Cell { unknown: 12, ..at("raft", 2_000.0) }]).unwrap();
+        let table =
+            layout(&View::of(&[at("raft", 1_000.0), Cell { unknown: 12, ..at("raft", 2_000.0) }])).unwrap();
         assert_eq!([&table.rows[0][1].detail, &table.rows[1][1].detail], ["", "12 failed"]);
     }
 
     #[test]
     fn a_capacity_whose_median_misses_the_objective_shows_the_measurement_that_passed() {
         let cells = [(1e3, 1), (2e3, 200), (2e3, 2), (4e3, 900)].map(|(rate, ms)| searched(rate, ms));
-        let table = layout(&cells).unwrap();
+        let table = layout(&View::of(&cells)).unwrap();
         assert_eq!(Vec::from_iter(table.rows.iter().map(|row| &row[1].detail)), ["", "passed with 2 ms", ""]);
         assert!(
             table.caption.contains("passes a rate")
-                && !layout(&cells[2..]).unwrap().caption.contains("passes")
+                && !layout(&View::of(&cells[2..])).unwrap().caption.contains("passes")
         );
     }
 }

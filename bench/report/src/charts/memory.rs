@@ -7,11 +7,12 @@ use super::{
     sheet::Look,
 };
 use crate::Cell;
-use crate::analysis::rows::{Row, rows};
+use crate::View;
+use crate::analysis::rows::Row;
 use crate::format::{memory::MemoryReading, numbers::bytes};
 
-pub(crate) fn chart(cells: &[Cell], readings: &[MemoryReading]) -> Chart {
-    let cells = if readings.is_empty() { &[] } else { cells };
+pub(crate) fn chart(view: &View<'_>, readings: &[MemoryReading]) -> Chart {
+    let rows = if readings.is_empty() { &[] } else { view.rows() };
     let line = |cell: &&Cell| {
         let own = readings.iter().filter(|it| it.key() == cell.key());
         Vec::from_iter(own.map(|it| (it.at_ms as f64 / 1e3, it.memory_peak_bytes as f64)))
@@ -27,5 +28,5 @@ pub(crate) fn chart(cells: &[Cell], readings: &[MemoryReading]) -> Chart {
         })
     };
     let key = "peak of the largest replica so far; a line for each round".to_owned();
-    Chart { figures: rows(cells).iter().filter_map(figure).collect(), key }
+    Chart { figures: rows.iter().filter_map(figure).collect(), key }
 }

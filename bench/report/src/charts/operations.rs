@@ -8,6 +8,7 @@ use super::{
     sheet::Look,
 };
 use crate::Cell;
+use crate::View;
 use crate::format::{
     numbers::nanoseconds,
     operations::{Outcome, Sample, Sampled},
@@ -18,8 +19,8 @@ const ROWS_MAX: usize = 12;
 /// The colours of answered operations by kind. Neighbours differ in grey, too.
 const KINDS: [Colour; 4] = [Colour(125, 180, 225), Colour(25, 95, 45), COLOURS[3], COLOURS[4]];
 
-pub(super) fn chart(cells: &[Cell], samples: &[Sample]) -> Chart {
-    let with_row = |sample| Some((cells.iter().find(|cell| cell.key() == Sample::key(sample))?, sample));
+pub(super) fn chart(view: &View<'_>, samples: &[Sample]) -> Chart {
+    let with_row = |sample| Some((view.cells().find(|cell| cell.key() == Sample::key(sample))?, sample));
     let mut rows: Vec<(&Cell, &Sample)> = samples.iter().filter_map(with_row).collect();
     rows.sort_by_key(|(cell, _)| (cell.faults.is_empty() && cell.failed() == 0, cell.round, cell.key()));
     rows.truncate(ROWS_MAX);

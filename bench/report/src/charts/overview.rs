@@ -6,11 +6,9 @@ use super::{
     colours,
     sheet::{Anchor, Look, Sheet},
 };
-use crate::Cell;
-use crate::analysis::{
-    configurations::{Configuration, Relation, configurations},
-    ratios::Metric,
-};
+use crate::View;
+use crate::analysis::configurations::{Configuration, Relation, configurations};
+use crate::analysis::quantity::Quantity;
 use crate::format::{
     metrics::{P50, P99},
     numbers::{count, nanoseconds, ratio},
@@ -34,11 +32,11 @@ struct Span {
 }
 
 /// The ratios of throughput, or else the capacities, or else the ratios of p50; `None` if the table has none of these.
-pub(crate) fn ratios(sheet: Sheet<'_>, cells: &[Cell]) -> Option<String> {
-    let (all, base) = configurations(cells);
-    let of_ratios = |metric, words: &str| {
+pub(crate) fn ratios(sheet: Sheet<'_>, view: &View<'_>) -> Option<String> {
+    let (all, base) = configurations(view);
+    let of_ratios = |metric: &Quantity, words: &str| {
         let spans = spans(&all, |it| match &it.ratio {
-            _ if it.closed.is_some() != (metric == Metric::Throughput) => None,
+            _ if it.closed.is_some() != (metric == Quantity::THROUGHPUT) => None,
             Relation::None => None,
             Relation::Base => Some((Some(1.0), None, ratio(1.0))),
             Relation::Compared(it) => {
@@ -56,14 +54,14 @@ pub(crate) fn ratios(sheet: Sheet<'_>, cells: &[Cell]) -> Option<String> {
         });
         bars(sheet, "Capacity in ops/s, with 95% CI", count, &spans)
     };
-    of_ratios(Metric::Throughput, "Throughput")
+    of_ratios(Quantity::THROUGHPUT, "Throughput")
         .or_else(of_capacities)
-        .or_else(|| of_ratios(Metric::P50, "p50 latency"))
+        .or_else(|| of_ratios(Quantity::P50, "p50 latency"))
 }
 
 /// The latencies, on a logarithmic axis.
-pub(crate) fn latencies(sheet: Sheet<'_>, cells: &[Cell]) -> Option<String> {
-    let spans = spans(&configurations(cells).0, |it| {
+pub(crate) fn latencies(sheet: Sheet<'_>, view: &View<'_>) -> Option<String> {
+    let spans = spans(&configurations(view).0, |it| {
         let line = it.timed()?;
         let (p50, p99) = (line.value(P50)?, line.value(P99)?);
         Some((None, Some((p50, p99)), format!("{} – {}", nanoseconds(p50), nanoseconds(p99))))

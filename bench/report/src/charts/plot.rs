@@ -7,7 +7,7 @@ use super::{
     axis::Axis,
     sheet::{Anchor, Canvas, Look, Pixel, Sheet},
 };
-use crate::{Cell, format::origin::Origin};
+use crate::View;
 
 /// Most series in one figure. More systems get a figure each.
 pub(super) const SERIES_MAX: usize = 4;
@@ -134,8 +134,8 @@ impl Chart {
     }
 
     /// The same for a browser, with the origin of these rows.
-    pub(crate) fn on_page(&self, cells: &[Cell]) -> Option<String> {
-        self.draw(Sheet::PAGE.of(&Origin::of(cells)))
+    pub(crate) fn on_page(&self, view: &View<'_>) -> Option<String> {
+        self.draw(Sheet::PAGE.of(&view.origin))
     }
 
     /// The key, with the furthest values that are cut.

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use super::{
-    ChartError,
     axis::{Axis, plain},
     colours,
     plot::{self, Chart, Series, Span},
     sheet::Look,
 };
+use crate::View;
 use crate::analysis::rows::order;
 use crate::format::numbers::{count, nanoseconds};
 use crate::{Cell, Slice, spread::Spread};
@@ -23,18 +23,13 @@ const SYSTEMS_MAX: usize = 3;
 /// Where the axis of the throughput ends at most, relative to the usual throughput. An overload fits; the answers to a backlog may not.
 const TOP_OVER_USUAL: f64 = 2.2;
 
-/// The figures, as SVG; `None` if there are no slices, or too many cells.
-pub fn draw(cells: &[Cell], slices: &[Slice]) -> Result<Option<String>, ChartError> {
-    Ok(whole(cells, slices).on_page(cells))
-}
-
-pub(crate) fn whole(cells: &[Cell], slices: &[Slice]) -> Chart {
-    chart(&figures(cells, slices))
+pub(crate) fn whole(view: &View<'_>, slices: &[Slice]) -> Chart {
+    chart(&figures(view, slices))
 }
 
 /// The chart of each cell, with its name.
-pub(super) fn charts(cells: &[Cell], slices: &[Slice]) -> Vec<(String, Chart)> {
-    figures(cells, slices).chunks(1).map(|one| (one[0].cell.to_owned(), chart(one))).collect()
+pub(super) fn charts(view: &View<'_>, slices: &[Slice]) -> Vec<(String, Chart)> {
+    figures(view, slices).chunks(1).map(|one| (one[0].cell.to_owned(), chart(one))).collect()
 }
 
 /// The content of the figures of one cell.
@@ -76,14 +71,14 @@ impl Figure<'_> {
     }
 }
 
-fn figures<'a>(cells: &'a [Cell], slices: &'a [Slice]) -> Vec<Figure<'a>> {
+fn figures<'a>(view: &'a View<'a>, slices: &'a [Slice]) -> Vec<Figure<'a>> {
     let mut by_cell: BTreeMap<&str, BTreeMap<&str, Vec<&Slice>>> = BTreeMap::new();
     for slice in slices {
         by_cell.entry(&slice.cell).or_default().entry(&slice.system).or_default().push(slice);
     }
-    let has_faults = cells.iter().any(|cell| !cell.faults.is_empty());
+    let has_faults = view.cells().any(|cell| !cell.faults.is_empty());
     let figure = |(cell, systems): (&'a str, BTreeMap<&'a str, Vec<&Slice>>)| {
-        let rows = Vec::from_iter(cells.iter().filter(|row| row.cell == cell));
+        let rows = Vec::from_iter(view.cells().filter(|row| row.cell == cell));
         let ends_ms =
             systems.values().flatten().map(|slice| slice.at_ms.saturating_add_unsigned(slice.length_ms));
         let end_s = ends_ms.max().unwrap_or(0) as f64 / 1000.0;
@@ -91,7 +86,7 @@ fn figures<'a>(cells: &'a [Cell], slices: &'a [Slice]) -> Vec<Figure<'a>> {
         let offered_per_s = rows.iter().filter_map(|row| row.offered_per_s).reduce(f64::max);
         Figure { cell, series, rows, end_s, offered_per_s }
     };
-    by_cell.retain(|cell, _| has_faults != spans(cells.iter().filter(|row| row.cell == *cell)).is_empty());
+    by_cell.retain(|cell, _| has_faults != spans(view.cells().filter(|row| row.cell == *cell)).is_empty());
     if by_cell.len() > CELLS_MAX {
         return Vec::new();
     }
@@ -215,26 +210,30 @@ mod tests {
     use super::*;
     use crate::testing::{assert_golden, cell, fault_run};
 
+    fn draw(cells: &[Cell], slices: &[Slice]) -> Option<String> {
+        whole(&View::of(cells), slices).draw(crate::charts::sheet::Sheet::PAGE)
+    }
+
     #[test]
     fn the_chart_matches_its_golden_file() {
         let (cells, slices) = fault_run();
-        assert_golden("recovery.svg", &draw(&cells, &slices).unwrap().unwrap());
+        assert_golden("recovery.svg", &draw(&cells, &slices).unwrap());
     }
 
     #[test]
     fn a_run_without_slices_has_no_chart_and_one_without_faults_has_no_spans() {
         let (cells, slices) = fault_run();
-        assert!(chart(&figures(&[cell()], &slices)).figures[0].shaded.is_empty());
-        assert!(draw(&cells, &[]).unwrap().is_none());
+        assert!(chart(&figures(&View::of(&[cell()]), &slices)).figures[0].shaded.is_empty());
+        assert!(draw(&cells, &[]).is_none());
     }
 
     #[test]
     fn the_answers_to_a_backlog_do_not_set_the_axis() {
         let (cells, mut slices) = fault_run();
         slices[9].operations *= 30;
-        let top_per_s = figures(&cells, &slices)[0].top_per_s();
+        let top_per_s = figures(&View::of(&cells), &slices)[0].top_per_s();
         assert!((20_000.0..23_000.0).contains(&top_per_s), "{top_per_s}");
-        assert!(draw(&cells, &slices).unwrap().unwrap().contains("arrow: cut at the top"));
+        assert!(draw(&cells, &slices).unwrap().contains("arrow: cut at the top"));
     }
 
     #[test]
@@ -252,7 +251,9 @@ mod tests {
                 Vec::from_iter(slices.iter().map(|it| Slice { system: (*system).into(), ..it.clone() }))
             };
             let slices: Vec<Slice> = systems.iter().flat_map(of_system).collect();
-            Vec::from_iter(chart(&figures(&cells, &slices)).figures.into_iter().map(|figure| figure.title))
+            Vec::from_iter(
+                chart(&figures(&View::of(&cells), &slices)).figures.into_iter().map(|figure| figure.title),
+            )
         };
         assert_eq!(titles(&["a", "b", "c"]).len(), 1);
         assert_eq!(titles(&["a", "b", "c", "d"]), ["a", "b", "c", "d"]);
@@ -265,7 +266,7 @@ mod tests {
         let mut cells = systems.map(|it| Cell { system: it.into(), ..cells[0].clone() });
         let slices = systems.map(|it| Slice { system: it.into(), ..slices[0].clone() });
         cells[3].faults[0].until_ns = Some(1_000_000_000);
-        let ends = chart(&figures(&cells, &slices)).figures.into_iter().map(|it| it.shaded[0].to);
+        let ends = chart(&figures(&View::of(&cells), &slices)).figures.into_iter().map(|it| it.shaded[0].to);
         assert_eq!(Vec::from_iter(ends), [0.75, 0.75, 0.75, 1.0]);
     }
 
@@ -278,13 +279,14 @@ mod tests {
             system: system.into(),
             ..slices[0].clone()
         });
-        assert_eq!(chart(&figures(&[], &slices)).figures[4].title, "e alone");
+        assert_eq!(chart(&figures(&View::of(&[]), &slices)).figures[4].title, "e alone");
     }
 
     #[test]
     fn lines_show_the_median_and_bands_the_range_of_the_repeats() {
         let (cells, slices) = fault_run();
-        let figures = figures(&cells, &slices);
+        let view = View::of(&cells);
+        let figures = figures(&view, &slices);
         let points = &figures[0].series["raft"];
         assert_eq!((figures.len(), points.len(), figures[0].end_s), (1, 12, 1.2));
         let Spread { median, min, max } = points[0].throughput_per_s;

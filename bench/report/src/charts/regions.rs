@@ -7,9 +7,11 @@ use super::{
     names,
     sheet::Sheet,
 };
+use crate::View;
+use crate::analysis::quantity::Quantity;
 use crate::analysis::{rows::Row, sites::Sited};
+use crate::format::numbers::nanoseconds;
 use crate::tables::regions::{by_site, site};
-use crate::{Cell, format::numbers::nanoseconds};
 
 /// A row, its latency, and the one that is expected.
 type Bar<'a> = (&'a Row<'a>, Option<f64>, Option<f64>);
@@ -17,17 +19,21 @@ type Bar<'a> = (&'a Row<'a>, Option<f64>, Option<f64>);
 /// The chart as SVG, with a part for each site of clients; `None` if the run has no sites. The same run yields the same bytes.
 ///
 /// Like the tables, it has the median of a row whose clients have one site, and the means of a row whose clients have several.
-pub(crate) fn draw(sheet: Sheet<'_>, cells: &[Cell]) -> Option<String> {
-    let (single, several) = (by_site(cells), Sited::all(cells));
+pub(crate) fn draw(sheet: Sheet<'_>, view: &View<'_>) -> Option<String> {
+    let (single, several) = (by_site(view), Sited::all(view));
     let mut parts: BTreeMap<String, Vec<Bar<'_>>> = BTreeMap::new();
     for row in &single {
-        let bar = (&**row, row.p50_ns.map(|it| it.median), row.first.expected_p50_ns.map(|ns| ns as f64));
+        let bar = (
+            row,
+            row.range(Quantity::P50).map(|it| it.median),
+            row.first.expected_p50_ns.map(|ns| ns as f64),
+        );
         parts.entry(format!("p50 of clients in {}; black lines: expected", site(row))).or_default().push(bar);
     }
     for sited in several.iter().filter(|it| it.sites().len() > 1) {
         for (number, at) in sited.sites().iter().enumerate() {
             let until = if at.losses.iter().any(|loss| loss.is_lost) { ", while it is not lost" } else { "" };
-            let bar = (&*sited.row, sited.at(number, |it| it.mean_ns), None);
+            let bar = (&sited.row, sited.at(number, |it| it.mean_ns), None);
             parts
                 .entry(format!("mean response time of clients in {}{until}", at.site))
                 .or_default()

@@ -6,23 +6,17 @@ use hdrhistogram::Histogram;
 use qlab_statistics::histograms;
 
 use super::{
-    ChartError,
     axis::{Axis, plain},
     colours,
     plot::{Chart, Figure, SERIES_MAX, Series},
-    sheet::{Look, Sheet},
+    sheet::Look,
 };
+use crate::LatencyKind;
 use crate::format::latencies::{Encoded, Latencies};
 use crate::format::{numbers::nanoseconds, quantiles::SAMPLES_BEYOND_MIN};
-use crate::{LatencyKind, LatencyRecord};
 
 /// Points of a line for each factor of ten in rarity.
 const POINTS_PER_NINE: u32 = 20;
-
-/// The response times of the systems in one cell, all rounds together; `None` if there are none.
-pub fn draw(cell: &str, records: &[LatencyRecord]) -> Result<Option<String>, ChartError> {
-    Ok(chart(cell, &Latencies::of(records)).draw(Sheet::PAGE))
-}
 
 pub(super) fn chart(cell: &str, latencies: &Latencies) -> Chart {
     let is_response = |it: &Encoded| it.kind == LatencyKind::Response && it.key.cell == cell;
@@ -68,12 +62,16 @@ mod tests {
     use super::*;
     use crate::testing::latencies;
 
+    fn draw(cell: &str, records: &[crate::LatencyRecord]) -> Option<String> {
+        chart(cell, &Latencies::of(records)).draw(crate::charts::sheet::Sheet::PAGE)
+    }
+
     #[test]
     fn each_system_of_the_cell_has_a_line() {
         let records = latencies(&crate::testing::measured_cell());
         let cell = records[0].key.cell.clone();
-        let chart = draw(&cell, &records).unwrap().unwrap();
+        let chart = draw(&cell, &records).unwrap();
         assert!(chart.contains("raft") && chart.contains("99"), "{chart}");
-        assert!(draw("another", &records).unwrap().is_none());
+        assert!(draw("another", &records).is_none());
     }
 }

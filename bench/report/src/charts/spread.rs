@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::{
-    COLOURS, ChartError, Colour,
+    COLOURS, Colour,
     axis::{Axis, plain},
     plot::{Chart, Figure, Series},
     sheet::Look,
 };
+use crate::View;
 use crate::format::numbers::count;
 use crate::{Cell, Gossip, Quartet};
 
@@ -38,16 +39,9 @@ impl<'a> Spread<'a> {
     }
 }
 
-/// The chart of the first cell of the plan that compares sizes, as SVG; `None` if there is none. Only the first round is drawn,
-/// because the others would be drawn over it.
-pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    Ok(chart(cells).on_page(cells))
-}
-
-pub(crate) fn chart(cells: &[Cell]) -> Chart {
+pub(crate) fn chart(view: &View<'_>) -> Chart {
     let spreads = || {
-        cells
-            .iter()
+        view.cells()
             .filter(|cell| cell.round == 1)
             .filter_map(|cell| Some((cell.place.cell.clone(), Spread::of(cell)?)))
     };
@@ -90,14 +84,18 @@ mod tests {
     use super::*;
     use crate::testing::spread_cell;
 
+    fn draw(cells: &[Cell]) -> Option<String> {
+        chart(&View::of(cells)).draw(crate::charts::sheet::Sheet::PAGE)
+    }
+
     #[test]
     fn each_exchange_is_drawn_with_the_expected_rounds_and_drawing_is_deterministic() {
         let sizes = |exchange| [32, 10_000].map(|nodes| spread_cell("spread", exchange, nodes));
         let cells = [sizes("pull"), sizes("push")].concat();
-        let svg = draw(&cells).unwrap().unwrap();
+        let svg = draw(&cells).unwrap();
         assert_eq!(svg.matches("expected").count(), 1, "{svg}");
         assert!(["pull", "push", "99 %"].iter().all(|word| svg.contains(word)));
-        assert_eq!(draw(&cells).unwrap().unwrap(), svg);
+        assert_eq!(draw(&cells).unwrap(), svg);
     }
 
     #[test]
@@ -107,8 +105,8 @@ mod tests {
             spread_cell("spread", "pull", 8),
             spread_cell("spread", "pull", 32),
         ];
-        let svg = draw(&cells).unwrap().unwrap();
+        let svg = draw(&cells).unwrap();
         assert!(svg.contains("pull") && !svg.contains("push-pull"), "{svg}");
-        assert_eq!(draw(&cells[..2]).unwrap(), None);
+        assert_eq!(draw(&cells[..2]), None);
     }
 }

@@ -1,24 +1,18 @@
 //! The stages of the median request and of the slowest 1 %, as stacked bars.
 
 use super::{
-    ChartError,
     bars::{self, Bars},
     sheet::Sheet,
 };
+use crate::View;
 use crate::format::{
     numbers::nanoseconds,
-    origin::Origin,
     tail::{Stages, Tail},
 };
 use crate::{Cell, analysis::causes::rounds};
 
-/// A bar for each cell and system in these rows, with the means over its rounds; `None` if no row has stages.
-pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    Ok(draw_on(Sheet::PAGE.of(&Origin::of(cells)), cells))
-}
-
-pub(super) fn draw_on(sheet: Sheet<'_>, cells: &[Cell]) -> Option<String> {
-    let groups = rounds(cells);
+pub(super) fn draw_on(sheet: Sheet<'_>, view: &View<'_>) -> Option<String> {
+    let groups = rounds(view);
     let has_cells = groups.iter().any(|rounds| rounds[0].cell != groups[0][0].cell);
     let figure = |title: &str, stages: fn(Tail) -> Stages| {
         let bar = |rounds: &Vec<&Cell>| {
@@ -44,14 +38,18 @@ mod tests {
     use super::*;
     use crate::testing::{cell, tail};
 
+    fn draw(cells: &[Cell]) -> Option<String> {
+        draw_on(Sheet::PAGE, &View::of(cells))
+    }
+
     #[test]
     fn a_bar_has_the_mean_of_the_rounds() {
         let round = |journal| {
             let slowest_ns = Stages { journal, network: 1_000_000, ..Stages::default() };
             Cell { tail: Some(Tail { slowest_ns, ..tail() }), ..cell() }
         };
-        let chart = draw(&[round(2_000_000), round(6_000_000)]).unwrap().unwrap();
+        let chart = draw(&[round(2_000_000), round(6_000_000)]).unwrap();
         assert!(chart.contains("\n5 ms\n") && chart.contains("waiting for a batch"), "{chart}");
-        assert!(draw(&[cell()]).unwrap().is_none());
+        assert!(draw(&[cell()]).is_none());
     }
 }

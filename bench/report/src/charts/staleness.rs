@@ -1,14 +1,14 @@
 //! The share of stale reads over the time since the key's last write. The same run yields the same bytes.
 
 use super::{
-    ChartError,
     axis::Axis,
     lines::{self, Line, POINTS_MIN, Point},
     plot::Chart,
 };
-use crate::analysis::{rows::Row, view};
+use crate::Freshness;
+use crate::View;
+use crate::analysis::rows::Row;
 use crate::format::numbers::percent;
-use crate::{Cell, Freshness};
 
 /// Where the axis ends at the latest: a logarithmic scale has no zero.
 const SHARE_MIN: f64 = 1e-5;
@@ -24,15 +24,9 @@ const FRESH: [(f64, FreshShare); 6] = [
     (100.0, |fresh| fresh.later),
 ];
 
-/// The chart of all cells without faults whose reads may be stale, as SVG; `None` if there are none.
-pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    Ok(chart(cells).on_page(cells))
-}
-
-pub(crate) fn chart(cells: &[Cell]) -> Chart {
-    let rows = view::Line::fixed(cells);
-    let lines =
-        rows.iter().filter(|it| it.is_eventual() && it.first.fault_schedule.is_none()).map(|it| line(it));
+pub(crate) fn chart(view: &View<'_>) -> Chart {
+    let rows = view.fixed();
+    let lines = rows.iter().filter(|it| it.is_eventual() && it.first.fault_schedule.is_none()).map(line);
     let lines: Vec<Line<'_>> = lines.filter(|line| line.points.len() >= POINTS_MIN).collect();
     let time = |ms: f64| if ms > 50.0 { "later".to_owned() } else { format!("{ms:.0} ms") };
     let title = "time since the last write of the key was answered, at most";
@@ -58,15 +52,20 @@ fn line<'a>(row: &Row<'a>) -> Line<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Cell;
     use crate::testing::cell_of;
+
+    fn draw(cells: &[Cell]) -> Option<String> {
+        chart(&View::of(cells)).draw(crate::charts::sheet::Sheet::PAGE)
+    }
 
     #[test]
     fn only_systems_whose_reads_may_be_stale_are_drawn() {
         let mut cell = cell_of("dynamo", 1, 1_000.0);
-        assert!(draw(&[cell.clone()]).unwrap().is_none());
+        assert!(draw(&[cell.clone()]).is_none());
         cell.freshness.promise = Some("eventual".into());
         (cell.freshness.below_1ms, cell.freshness.later) = (Some(0.9), Some(1.0));
-        let chart = draw(&[cell, cell_of("raft", 1, 1_000.0)]).unwrap().unwrap();
+        let chart = draw(&[cell, cell_of("raft", 1, 1_000.0)]).unwrap();
         assert!(chart.contains("dynamo") && chart.contains("10.000 %") && !chart.contains("raft"), "{chart}");
     }
 }

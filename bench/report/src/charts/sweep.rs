@@ -3,28 +3,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ChartError, axis::Axis, lines, plot::Chart};
-use crate::analysis::{objective::Objective, ratios::Metric};
+use super::{axis::Axis, lines, plot::Chart};
+use crate::View;
+use crate::analysis::objective::Objective;
+use crate::analysis::quantity::Quantity;
 use crate::format::numbers::{as_typed, count, nanoseconds};
 use crate::{Cell, Verdict};
 
 /// An axis is logarithmic if its values are further apart than this factor.
 const LINEAR_SPAN_MAX: f64 = 8.0;
 
-/// The chart of the first parameter with several numbers, as SVG; `None` if there is none.
-pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    Ok(first(cells))
-}
-
-pub(crate) fn first(cells: &[Cell]) -> Option<String> {
-    charts(cells).first()?.1.on_page(cells)
+pub(crate) fn first(view: &View<'_>) -> Option<String> {
+    charts(view).first()?.1.on_page(view)
 }
 
 /// The chart of each parameter with several numbers.
-pub(super) fn charts(cells: &[Cell]) -> Vec<(String, Chart)> {
-    let cells: Vec<Cell> = cells.iter().filter(|cell| Objective::of(cell).is_none()).cloned().collect();
+pub(super) fn charts(view: &View<'_>) -> Vec<(String, Chart)> {
+    let view = &view.only(|cell| Objective::of(cell).is_none());
     let mut values: BTreeMap<String, BTreeSet<u64>> = BTreeMap::new();
-    for (parameter, value) in cells.iter().flat_map(|cell| cell.place.varied.clone()) {
+    for (parameter, value) in view.cells().flat_map(|cell| cell.place.varied.clone()) {
         values.entry(parameter).or_default().extend(number(&value).map(f64::to_bits));
     }
     let of_parameter = |(parameter, values): (String, BTreeSet<u64>)| {
@@ -40,19 +37,19 @@ pub(super) fn charts(cells: &[Cell]) -> Vec<(String, Chart)> {
             true => (value, as_typed(&parameter, &value.to_string())),
             false => (value, count(value)),
         };
-        let chart = chart(&cells, &parameter, &x.labelled(values.into_iter().map(label).collect()))?;
+        let chart = chart(view, &parameter, &x.labelled(values.into_iter().map(label).collect()))?;
         Some((parameter, chart))
     };
     values.into_iter().filter_map(of_parameter).collect()
 }
 
-fn chart(cells: &[Cell], parameter: &str, x: &Axis) -> Option<Chart> {
+fn chart(view: &View<'_>, parameter: &str, x: &Axis) -> Option<Chart> {
     let place = |cell: &Cell| {
         let place = &cell.place;
         Some((place.without(parameter).name(&cell.load), number(place.varied.get(parameter)?)?))
     };
     let plot = |title: &str, form, figure: &dyn Fn(&Cell) -> Option<f64>| {
-        let lines = lines::lines(cells, place, figure);
+        let lines = lines::lines(view, place, figure);
         let (least, most) = lines::ys(&lines).fold((f64::MAX, 0.0), |(a, b), y| (y.min(a), y.max(b)));
         let y = match most > LINEAR_SPAN_MAX * least {
             true => Axis::logarithmic(title, form, lines::ys(&lines)),
@@ -60,12 +57,12 @@ fn chart(cells: &[Cell], parameter: &str, x: &Axis) -> Option<Chart> {
         };
         (!lines.is_empty()).then_some((lines, y))
     };
-    let first = match cells.iter().any(|cell| cell.is_closed_loop() && place(cell).is_some()) {
-        true => plot("operations per second", count, &|cell| Metric::Throughput.of(cell)),
-        false => plot("median response time", nanoseconds, &|cell| Metric::P50.of(cell)),
+    let first = match view.cells().any(|cell| cell.is_closed_loop() && place(cell).is_some()) {
+        true => plot("operations per second", count, &|cell| Quantity::THROUGHPUT.comparable(cell)),
+        false => plot("median response time", nanoseconds, &|cell| Quantity::P50.comparable(cell)),
     };
     let visible = plot("p99 of visibility", nanoseconds, &|cell| cell.visible_ns.p99.map(|ns| ns as f64));
-    let visible = visible.filter(|_| cells.iter().any(|cell| cell.verdict == Verdict::Converged));
+    let visible = visible.filter(|_| view.cells().any(|cell| cell.verdict == Verdict::Converged));
     Some(lines::chart(&Vec::from_iter([first?].into_iter().chain(visible)), x, None))
 }
 
@@ -80,18 +77,20 @@ mod tests {
     use super::*;
     use crate::testing::cell_of;
 
+    fn draw(cells: &[Cell]) -> Option<String> {
+        first(&View::of(cells))
+    }
+
     #[test]
     fn a_parameter_with_several_numbers_has_a_chart() {
         let cell = |name: &str| cell_of("raft", 1, 1_000.0).named(name);
-        let chart = draw(&[cell("cell/replicas=3"), cell("cell/replicas=5")]).unwrap().unwrap();
+        let chart = draw(&[cell("cell/replicas=3"), cell("cell/replicas=5")]).unwrap();
         assert!(chart.contains("replicas") && chart.contains("operations per second"), "{chart}");
-        let chart = draw(&[cell("cell/load=closed:8"), cell("cell/load=closed:64")]).unwrap().unwrap();
+        let chart = draw(&[cell("cell/load=closed:8"), cell("cell/load=closed:64")]).unwrap();
         assert!(chart.contains("load"), "{chart}");
-        assert!(
-            draw(&[cell("cell/raft.batching=true"), cell("cell/raft.batching=false")]).unwrap().is_none()
-        );
-        assert!(draw(&[cell("cell/replicas=3")]).unwrap().is_none());
-        assert!(draw(&[cell("cell/read_fraction=0"), cell("cell/read_fraction=0.9")]).unwrap().is_some());
+        assert!(draw(&[cell("cell/raft.batching=true"), cell("cell/raft.batching=false")]).is_none());
+        assert!(draw(&[cell("cell/replicas=3")]).is_none());
+        assert!(draw(&[cell("cell/read_fraction=0"), cell("cell/read_fraction=0.9")]).is_some());
     }
 
     #[test]
@@ -102,7 +101,7 @@ mod tests {
                 cell.visible_ns.p99 = Some(interval_ms * 1_000_000);
                 Cell { verdict, ..cell }.named(format!("cell/gossip.round_interval_ms={interval_ms}"))
             });
-            draw(&cells).unwrap().unwrap()
+            draw(&cells).unwrap()
         };
         let both = chart(Verdict::Converged);
         assert!(both.contains("operations per second") && both.contains("p99 of visibility"), "{both}");

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 /// Counts of one replica or of several. The [table of metrics](crate::format::metrics) has the meaning of each.
+///
+/// A new count is an `Option`, because stored runs lack it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the table of metrics describes each field")]
 pub struct Activity {

@@ -382,7 +382,7 @@ impl fmt::Display for CellKey {
 }
 
 /// Explains the reasons for doubt about these rows, one on each line.
-pub fn doubts(cells: &[Cell]) -> String {
-    let reasons: BTreeSet<Reason> = cells.iter().flat_map(|cell| cell.reasons.iter().copied()).collect();
+pub fn doubts<'a>(cells: impl Iterator<Item = &'a Cell>) -> String {
+    let reasons: BTreeSet<Reason> = cells.flat_map(|cell| cell.reasons.iter().copied()).collect();
     reasons.into_iter().map(|reason| format!("{}: {}\n", reason.name(), reason.meaning())).collect()
 }

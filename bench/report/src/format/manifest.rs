@@ -268,7 +268,8 @@ pub struct Summary {
 
 impl Summary {
     /// Counts the rows.
-    pub fn of(cells: &[Cell]) -> Self {
+    pub fn of<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> Self {
+        let cells = Vec::from_iter(cells);
         Self {
             cells: cells.len() as u64,
             verdicts: tally(cells.iter().map(|cell| cell.verdict.name())),

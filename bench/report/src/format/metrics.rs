@@ -4,11 +4,8 @@
 //! [`FORMAT`](crate::format::manifest::FORMAT). Tables name their metrics, and take headings and the form of numbers from here. The counters that
 //! a protocol declares need no entry: see [`counters`](crate::tables::counters).
 
-#[rustfmt::skip]
-mod added;
 mod metric;
 
-pub(crate) use self::added::*;
 pub(crate) use self::metric::derived;
 pub use self::metric::{Metric, Unit, headings};
 use self::metric::{Names, stored};
@@ -33,7 +30,7 @@ macro_rules! metrics {
 
 /// All metrics: first those of `cells.csv` in its order, then those that only tables have.
 pub fn all() -> impl Iterator<Item = &'static Metric> {
-    [FORMAT_1, LATER, ADDED, SHOWN, ADDED_SHOWN].into_iter().flatten()
+    [FORMAT_1, LATER, ADDED, SHOWN].into_iter().flatten()
 }
 
 metrics! {
@@ -156,6 +153,44 @@ metrics! {
 }
 
 metrics! {
+    /// The columns after the varied parameters and the counters. A new column goes to the end of this list.
+    ADDED:
+    // Format 7.
+    READ = stored("read", Nanoseconds, "quantiles of the response times of reads").at(&["read_ns"]).with(QUANTILES);
+    WRITE = stored("write", Nanoseconds, "quantiles of the response times of writes and read-modify-writes").at(&["write_ns"]).with(QUANTILES);
+    SYNC_MEAN = stored("server_sync_mean_ns", Nanoseconds, "mean time in which a member of etcd synced its log, by its /metrics; like the following, of the window, and the highest of any member").at(&["server", "sync_mean_ns"]).shown("sync\nmean");
+    SYNC_P99 = stored("server_sync_p99_ns", Nanoseconds, "upper end of the bucket that has the p99 of these syncs; each is twice the one before").at(&["server", "sync_p99_ns"]).shown("sync\np99 ≤");
+    SYNCING = stored("server_syncing_ns", Nanoseconds, "time of these syncs together").at(&["server", "syncing_ns"]);
+    COMMIT_MEAN = stored("server_commit_mean_ns", Nanoseconds, "mean time in which a member committed its database").at(&["server", "commit_mean_ns"]).shown("commit\nmean");
+    COMMIT_P99 = stored("server_commit_p99_ns", Nanoseconds, "upper end of the bucket that has the p99 of these commits").at(&["server", "commit_p99_ns"]).shown("commit\np99 ≤");
+    SERVER_CPU = stored("server_cpu_ns", Nanoseconds, "CPU time of a member, for all its clients").at(&["server", "cpu_ns"]);
+    LEADER_CHANGES = stored("server_leader_changes", Count, "changes of the leader that a member saw").at(&["server", "leader_changes"]).shown("leader\nchanges");
+    // Format 8.
+    PREDICTED = stored("predicted", Text, "`true` if the row was predicted in virtual time; like the following, absent if it was measured");
+    CLUSTER = stored("cluster", Text, "the name of the described cluster");
+    BOTTLENECK = stored("bottleneck", Text, "what limits a predicted row, or else its busiest resource; in files a JSON object with `resource`, `replica`, `share`, `is_saturated` and `sentence`").shown("bottleneck").json();
+    USE = stored("use", Text, "a JSON array with an object for each replica: `leads`, and the shares `loop`, `journal`, `cores`, `disk`, `syncing` and `link`").json();
+    BY_SITE = stored("by_site", Text, "a JSON array with an object for each site of clients: `site`, `mean_ns`, the quantiles `response_ns`, `read_ns` and `write_ns`, `expected_read_ns`, `expected_write_ns`, and `losses` with `lost_site`, `is_lost`, `leader_site`, `unavailable_ns` and `after_ns`").json();
+    // Format 10.
+    OUTSTANDING = stored("outstanding", Count, "the outstanding requests that the load `saturate` has found").shown("out-\nstanding");
+    TURNS_KEPT = stored("turns_kept", Count, "turns from which the metrics of a row come; absent if its window was continuous").at(&["in_turns", "kept"]);
+    TURNS_REPLACED = stored("turns_replaced", Count, "turns whose cycles were disturbed and measured again").at(&["in_turns", "replaced"]);
+    TURNS_LENGTH = stored("turns_length_ns", Nanoseconds, "length of the kept turns together; `measure_ms` is the planned one").at(&["in_turns", "length_ns"]);
+    PER_DATAGRAM = stored("ops_per_datagram", Number, "operations for each UDP datagram that a replica received, from clients or from other replicas; empty for products and programs").shown("ops/\ndatagram");
+    // Format 11.
+    BUSIEST_GROUP = stored("busiest_group_share", Share, "operations that the busiest group answered; empty with one group").at(&["busiest", "group"]).shown("busiest\ngroup");
+    BUSIEST_PROCESS = stored("busiest_process_cores", Number, "CPUs that the busiest process of a replica used, for its loop and its journal; like the next four, of measured rows of built-in systems in which no replica was killed").at(&["busiest", "process"]);
+    BUSIEST_MACHINE = stored("busiest_machine_share", Number, "the part of its CPUs that the replica of the busiest host used; without `--hosts`, that all replicas and load generators used").at(&["busiest", "machine"]);
+    BUSIEST_JOURNAL = stored("busiest_journal_share", Number, "the part of the window in which the busiest journal wrote and synced").at(&["busiest", "journal"]);
+    BUSIEST_LINK = stored("busiest_link_share", Number, "the messages of the busiest replica in its busier direction, as a part of the bandwidth that TCP reached before the run; only with `--hosts`, in a run with several groups").at(&["busiest", "link"]);
+    BUSIEST_SENDER = stored("busiest_sent_bytes_per_s", PerSecond, "bytes of the messages that the busiest replica sent, in all its groups").at(&["busiest", "sent_bytes_per_s"]).shown("sent\nbytes/s");
+    GROUP_LEADERS = stored("group_leaders", Text, "a JSON array with the replica that leads each group at the end, or `null`; empty with one group. Tables show how many groups each replica leads").shown("groups led\nat the end").json();
+    // Format 12.
+    CONGESTED = stored("congested_share", Share, "the part of the window in which a connection had a full congestion window, of the replica or load generator with the highest; only of load generators if a replica was killed or the voters changed, and empty for products and programs").shown("congestion\nwindow full");
+    PROBED_STOLEN = stored("probed_stolen_share", Share, "CPU steal during a fixed probe after the window, on the worst host; empty unless `stolen_share` would otherwise mark the row");
+}
+
+metrics! {
     /// What only tables have.
     SHOWN:
     P50 = RESPONSE.part("p50", "p50");
@@ -221,6 +256,41 @@ metrics! {
     // `qlab ab`.
     CHANGE = derived("change", Share, "of `qlab ab`: the new version relative to the old one", "change");
     NOISE = derived("noise", Share, "of `qlab ab`: the far end of the interval of the old version against itself", "noise");
+    // The short table, and the columns from format 7 on.
+    RATIO = derived("ratio", Number, "in the short table, throughput or p50 relative to the base that the caption names; also headed `÷ raft`", "ratio");
+    INTERVAL = derived("interval", Text, "the 95 % confidence interval of the number to its left", "95% CI");
+    NEXT_RATE = OBSTACLE.shown("next rate");
+    CPU_SHORT = CPU.shown("CPU µs\n/op");
+    MESSAGES_SHORT = MESSAGES.shown("msgs\n/op");
+    SIGNATURES_SHORT = SIGNATURES.shown("sigs\n/op");
+    DURING = MEANWHILE.shown("ops/s\nduring");
+    P99_DURING = P99_MEANWHILE.shown("p99\nduring");
+    READ_P50 = READ.part("p50", "read\np50");
+    READ_P99 = READ.part("p99", "read\np99");
+    WRITE_P50 = WRITE.part("p50", "write\np50");
+    WRITE_P99 = WRITE.part("p99", "write\np99");
+    SYNCING_SHARE = derived("syncing", Share, "the part of the window in which a member of etcd synced its log", "syncing");
+    SERVER_CORES = derived("server_cores", Number, "the CPUs that a member of etcd used, on average", "CPU\ncores");
+    BUSIEST_CPU = LEADER_CPU.shown("leader or busiest\nCPU µs/op");
+    USED_BY = derived("used_by", Text, "the replica whose use is predicted", "use by");
+    LOOP_USE = derived("loop_use", Share, "the part of one core that the main loop of a replica uses", "loop\n%");
+    JOURNAL_USE = derived("journal_use", Share, "the part of one core that the journal thread of a replica uses", "journal\n%");
+    DISK_USE = derived("disk_use", Share, "the used part of a disk's bandwidth or of its syncs per second, whichever is higher", "disk\n%");
+    SYNC_WAIT = derived("sync_wait", Share, "the part of the window in which a replica waits for a sync", "syncing\n%");
+    LINK_USE = derived("link_use", Share, "the used part of a link's bandwidth, in the busier direction", "link\n%");
+    READ_EXPECTED = derived("read_expected", Nanoseconds, "time of a read that follows from the distances of a site alone", "read\nexpected");
+    WRITE_EXPECTED = derived("write_expected", Nanoseconds, "time of a write that follows from the distances of a site alone", "write\nexpected");
+    SITES_MEAN = derived("sites_mean", Nanoseconds, "mean response time of the clients at all sites", "mean of\nall sites");
+    WORST_SITE = derived("worst_site", Text, "the site of clients with the highest mean response time, of those that no fault takes", "worst\nsite");
+    WORST_MEAN = derived("worst_mean", Nanoseconds, "mean response time at the worst site", "mean\nthere");
+    WORST_P99 = derived("worst_p99", Nanoseconds, "p99 of the response times at the worst site", "p99\nthere");
+    LOST_SITE = derived("lost_site", Text, "the site that a fault took", "lost\nsite");
+    LEADER_AFTER = derived("leader_after", Text, "site of the leader at the end of the loss of a site", "leader\nafter");
+    P50_AFTER = derived("p50_after", Nanoseconds, "median response time in the last third of the loss of a site", "p50\nafter");
+    P99_AFTER = derived("p99_after", Nanoseconds, "p99 of the response times in the last third of the loss of a site", "p99\nafter");
+    BY_LEADER = derived("p50_by_leader", Text, "where the next leader is chance: the lowest and the highest p50 after the loss of a site that follow from the distances, over all replicas that may lead then", "by chance of\nthe leader");
+    INTERPOLATED = derived("interpolated_capacity", PerSecond, "an estimate between the highest rate that passed and the lowest that failed, by the latency of the SLO or the throughput of the failed rate", "inter-\npolated\n/s");
+    FAULT_RETRIES = derived("fault_retries", Count, "commands that clients sent again, from a fault until the next one or the end of the window", "client\nretries");
 }
 
 #[cfg(test)]
@@ -228,9 +298,10 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+    use crate::View;
     use crate::capacity;
+    use crate::tables::fault_table;
     use crate::tables::layout::{Layout, on_one_line};
-    use crate::tables::{fault_table, ratio_table, side_by_side};
     use crate::testing::{fault_run, sample_run, searched};
 
     #[test]
@@ -252,12 +323,12 @@ mod tests {
     fn every_heading_of_a_table_is_that_of_a_metric() {
         let cells = sample_run();
         let tables = [
-            capacity::layout(&[searched(1_000.0, 1)]),
-            fault_table::layout(&fault_run().0),
-            side_by_side::layout(&cells),
-            Some(Layout::of(&cells)),
+            capacity::layout(&View::of(&[searched(1_000.0, 1)])),
+            fault_table::layout(&View::of(&fault_run().0)),
+            crate::tables::short::layout(&View::of(&cells), 80),
+            Some(Layout::of(&View::of(&cells))),
         ];
-        let ratios = ratio_table::of_run(&cells).into_iter().map(|table| table.layout());
+        let ratios = View::of(&cells).ratios().to_vec().into_iter().map(|table| table.layout());
         for heading in tables.into_iter().flatten().chain(ratios).flat_map(|table| table.headings) {
             let mut known = all().copied().chain(crate::internal::Quantity::listed().map(|it| it.metric()));
             let is_known = known.any(|metric| on_one_line(metric.heading) == on_one_line(&heading));

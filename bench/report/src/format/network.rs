@@ -1,12 +1,11 @@
 //! `network.json`: the paths between the host machines of a run.
 
-use std::path::Path;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::numbers::nanoseconds;
-use super::run_dir::{RunError, json_error, read_if_exists};
+
 use crate::Manifest;
 
 /// The file exists only if the run used other host machines.
@@ -37,13 +36,6 @@ pub struct NetworkHost {
 }
 
 impl Network {
-    /// That of the run in a folder; `None` if it has none.
-    pub fn read(dir: &Path) -> Result<Option<Self>, RunError> {
-        let path = dir.join(NETWORK_FILE);
-        let bytes = if dir.is_dir() { read_if_exists(&path)? } else { None };
-        bytes.map(|bytes| serde_json::from_slice(&bytes).map_err(json_error(&path))).transpose()
-    }
-
     /// The same for a run whose files `read` returns by name. A repository may lack the file.
     pub fn of_contents(read: &dyn Fn(&str) -> std::io::Result<Vec<u8>>) -> Option<Self> {
         serde_json::from_slice(&read(NETWORK_FILE).ok()?).ok()

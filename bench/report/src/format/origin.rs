@@ -13,9 +13,9 @@ pub enum Origin {
 }
 
 impl Origin {
-    pub(crate) fn of(cells: &[Cell]) -> Self {
+    pub(crate) fn of<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> Self {
         cells
-            .iter()
+            .into_iter()
             .find_map(|cell| cell.prediction.as_ref())
             .map_or(Self::Measured, |it| Self::Predicted(it.cluster.clone()))
     }

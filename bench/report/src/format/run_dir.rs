@@ -9,7 +9,7 @@ pub(crate) mod stored;
 pub(crate) mod writer;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ffi::OsStr,
     fs::{self, File},
     io::{self, Write},
@@ -26,6 +26,7 @@ use crate::format::{
     hlog::{HlogError, read_hlog},
     manifest::FORMAT,
     memory::MemoryReading,
+    network::{NETWORK_FILE, Network},
     operations::Sample,
     slices::read_slices,
     upgrade,
@@ -232,6 +233,38 @@ impl Run {
     pub fn latencies(&self) -> Result<Vec<LatencyRecord>, RunError> {
         read_hlog(&read(&self.dir.join(HLOG_FILE))?).map_err(hlog(&self.dir))
     }
+}
+
+impl Network {
+    /// That of the run in a folder; `None` if it has none.
+    pub fn read(dir: &Path) -> Result<Option<Self>, RunError> {
+        let path = dir.join(NETWORK_FILE);
+        let bytes = if dir.is_dir() { read_if_exists(&path)? } else { None };
+        bytes.map(|bytes| serde_json::from_slice(&bytes).map_err(json_error(&path))).transpose()
+    }
+}
+
+/// The files that are missing or differ from what the run wrote, each in a sentence.
+pub fn changed_files(run: &Run) -> Result<Vec<String>, RunError> {
+    let needed = [CELLS_FILE, PLAN_FILE, HLOG_FILE].into_iter();
+    let names: BTreeSet<&str> = needed.chain(run.manifest.files.keys().map(String::as_str)).collect();
+    let mut changed = Vec::new();
+    for name in names {
+        let path = run.dir.join(name);
+        match run.manifest.files.get(name) {
+            _ if !path.is_file() && !compressed::is_compressed(&path) => {
+                changed.push(format!("{name}: missing"))
+            }
+            Some(hash) if *hash != hash_file(&path)? => {
+                let unix = std::fs::read_to_string(&path).unwrap_or_default().replace("\r\n", "\n");
+                let is_converted = blake3::hash(unix.as_bytes()).to_hex().as_str() == hash;
+                let cause = if is_converted { ", because its line ends were converted to CRLF" } else { "" };
+                changed.push(format!("{name}: changed since the run: its hash differs{cause}"));
+            }
+            _ => {}
+        }
+    }
+    Ok(changed)
 }
 
 /// The folders of all finished runs under `results`: `runs/PLAN/MACHINE_KEY/RUN`.

@@ -18,9 +18,8 @@ use crate::format::{
     network::{Hardware, Network},
     quantiles::samples,
     run_dir::{
-        CELLS_FILE, HLOG_FILE, MANIFEST_FILE, PAGE_FILE, PLAN_FILE,
-        compressed::{is_compressed, plain_name},
-        entries_of, file_name, files_of, hash_file, is_partial, read_json,
+        CELLS_FILE, HLOG_FILE, MANIFEST_FILE, PAGE_FILE, changed_files, compressed::plain_name, entries_of,
+        file_name, files_of, is_partial, read_json,
     },
     study::STUDIES,
     utc,
@@ -184,27 +183,6 @@ fn file_problems(run: &Run) -> Result<Vec<String>, RunError> {
     Ok(unknown.map(|name| format!("{name}: not in the manifest")).chain(changed_files(run)?).collect())
 }
 
-/// The files that are missing or differ from what the run wrote, each in a sentence.
-pub fn changed_files(run: &Run) -> Result<Vec<String>, RunError> {
-    let needed = [CELLS_FILE, PLAN_FILE, HLOG_FILE].into_iter();
-    let names: BTreeSet<&str> = needed.chain(run.manifest.files.keys().map(String::as_str)).collect();
-    let mut changed = Vec::new();
-    for name in names {
-        let path = run.dir.join(name);
-        match run.manifest.files.get(name) {
-            _ if !path.is_file() && !is_compressed(&path) => changed.push(format!("{name}: missing")),
-            Some(hash) if *hash != hash_file(&path)? => {
-                let unix = std::fs::read_to_string(&path).unwrap_or_default().replace("\r\n", "\n");
-                let is_converted = blake3::hash(unix.as_bytes()).to_hex().as_str() == hash;
-                let cause = if is_converted { ", because its line ends were converted to CRLF" } else { "" };
-                changed.push(format!("{name}: changed since the run: its hash differs{cause}"));
-            }
-            _ => {}
-        }
-    }
-    Ok(changed)
-}
-
 fn key_problems(run: &Run) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let twice = run.cells.iter().map(Cell::key).filter(|key| !seen.insert(key.clone()));
@@ -326,6 +304,7 @@ fn histogram_problems(run: &Run) -> Result<Vec<String>, RunError> {
 
 #[cfg(test)]
 mod tests {
+    use crate::format::run_dir::PLAN_FILE;
     use std::fs;
 
     use super::*;

@@ -9,17 +9,17 @@ use std::{
 
 use serde_json::json;
 
+use crate::View;
 use crate::analysis::selection::Selection;
 use crate::charts::{self, catalogue, sheet::Sheet};
 use crate::format::{
     conditions, files,
-    origin::Origin,
     run_dir::{at, compressed, entries_of, file_name},
 };
 use crate::pages::page::PageError;
 use crate::tables::{
     builder::Extent, capacity, fault_table, groups, joined, latex, markdown, notes::disturbances, ratio_list,
-    ratio_table, server, sites, table_csv, usage, what_if,
+    server, sites, table_csv, usage, what_if,
 };
 use crate::{Run, RunError};
 
@@ -77,29 +77,28 @@ pub fn others(dir: &Path, written: &[PathBuf]) -> Vec<PathBuf> {
 }
 
 fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
-    let (cells, records) = (&selection.run.cells, selection.records()?);
-    let (origin, mut files) = (&Origin::of(cells), Vec::new());
+    let (view, records) = (&View::of(&selection.run.cells), selection.records()?);
+    let (origin, mut files) = (&view.origin, Vec::new());
     let mut add = |name, bytes, is_own| files.push(File { name, bytes, is_own });
-    let csv = table_csv::write(cells, &records.latencies);
+    let csv = table_csv::write(view, &records.latencies);
     add("table.csv".to_owned(), csv, |it| it.starts_with(table_csv::BEGINNING));
-    let [by_site, lost_sites, site_means] = sites::layouts(cells, false);
+    let [by_site, lost_sites, site_means] = sites::layouts(view, false);
     let tables = [
-        ("table", joined::layout(cells, &records.latencies)),
-        ("capacity", capacity::layout(cells)),
-        ("faults", fault_table::layout(cells)),
-        ("server", server::layout(cells)),
-        ("use", usage::layout(cells)),
-        ("groups", groups::layout(cells, Extent::Whole)),
-        ("what-if", what_if::layout(cells)),
+        ("table", joined::layout(view, &records.latencies)),
+        ("capacity", capacity::layout(view)),
+        ("faults", fault_table::layout(view)),
+        ("server", server::layout(view)),
+        ("use", usage::layout(view)),
+        ("groups", groups::layout(view, Extent::Whole)),
+        ("what-if", what_if::layout(view)),
         ("sites", by_site),
         ("lost-sites", lost_sites),
         ("site-means", site_means),
-        ("rates", charts::load::layout(cells)),
+        ("rates", charts::load::layout(view)),
     ];
     let mut tables = Vec::from_iter(tables.into_iter().filter_map(|(stem, it)| Some((stem.to_owned(), it?))));
-    tables
-        .extend((1..).zip(ratio_table::of_run(cells)).map(|(at, it)| (format!("ratios-{at}"), it.layout())));
-    let (ratios, capacities) = (ratio_list::ratios(cells), capacity::listed(cells));
+    tables.extend((1..).zip(view.ratios()).map(|(at, it)| (format!("ratios-{at}"), it.layout())));
+    let (ratios, capacities) = (ratio_list::ratios(view), capacity::listed(view));
     if !ratios.is_empty() || !capacities.is_empty() {
         // Keys are sorted, so the first one makes the beginning.
         let derived = json!({
@@ -118,7 +117,7 @@ fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
         label.as_deref().into_iter().chain(conditions.lines()).chain(remarks.iter().map(String::as_str));
     let text = MARKDOWN_BEGINNING.to_owned() + &String::from_iter(lines.map(|line| format!("- {line}\n")));
     add("conditions.md".to_owned(), text.into(), |it| it.starts_with(MARKDOWN_BEGINNING));
-    let noise = disturbances(cells);
+    let noise = disturbances(view);
     for (stem, mut layout) in tables {
         if let Some(noise) = &noise {
             layout.caption = format!("{}. {noise}", layout.caption.trim_end_matches('.'));
@@ -130,7 +129,7 @@ fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
         add(format!("{stem}.tex"), text.into(), |it| it.starts_with(LATEX_BEGINNING));
     }
     let mut taken = BTreeSet::new();
-    for chart in catalogue::draw(cells, &records, Sheet::COLUMN.of(origin)) {
+    for chart in catalogue::draw(view, &records, Sheet::COLUMN.of(origin)) {
         let stem = stem(&chart.name);
         let names = (1..)
             .map(|number| if number == 1 { format!("{stem}.svg") } else { format!("{stem}-{number}.svg") });

@@ -8,7 +8,10 @@ use std::{
 
 use qlab_input::text::Escaped;
 
-use crate::analysis::{capacity::verdicts_in_words, causes, sites::Sited};
+use crate::View;
+use crate::analysis::view::pairs::RatioTable;
+use crate::analysis::view::verdicts_in_words;
+use crate::analysis::{causes, sites::Sited};
 use crate::format::{
     cell::doubts,
     files,
@@ -22,11 +25,10 @@ use crate::tables::{
     capacity, counters, fault_table, figures, groups, joined,
     layout::{Entry, Layout, on_one_line},
     notes::disturbances,
-    ratio_table::{self, RatioTable},
     server, short, sites, usage, what_if,
 };
 use crate::{
-    Cell, Run, RunError, Status,
+    Run, RunError, Status,
     charts::{
         ChartError,
         catalogue::{self, Drawn},
@@ -112,7 +114,7 @@ fn subject(plan: &str, run: &Run) -> String {
 
 /// The answer, the short table and the main charts. All else is folded, with the remarks last.
 pub(crate) fn section(run: &Run) -> Result<String, PageError> {
-    let (manifest, cells, records) = (&run.manifest, &run.cells, Records::read(run)?);
+    let (manifest, view, records) = (&run.manifest, &View::of(&run.cells), Records::read(run)?);
     let interruption = match manifest.status {
         Status::Complete => "",
         Status::Interrupted => "<p><b>This run did not end, so it may lack rounds and cells.</b></p>\n",
@@ -120,43 +122,40 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
     let mut text = format!(
         "<h1>{}</h1>\n<p class=\"answer\">{}</p>\n{interruption}",
         Escaped(&title(run)),
-        Escaped(&short::conclusion(cells))
+        Escaped(&short::conclusion(view))
     );
-    let origin = &Origin::of(cells);
+    let origin = &view.origin;
     let (table, sheet) = (|layout: &Layout| table(layout, origin), Sheet::PAGE.of(origin));
-    text.extend(short::layout(cells, short::COLUMNS).map(|layout| wide(&html_table(&layout))));
-    text += &paragraph(&short::remarks(cells).join("\n"));
-    let mut charts = catalogue::draw(cells, &records, sheet);
-    charts.retain(|chart| catalogue::has_enough_points(chart, cells));
-    for svg in main_charts(cells, &mut charts, sheet) {
+    text.extend(short::layout(view, short::COLUMNS).map(|layout| wide(&html_table(&layout))));
+    text += &paragraph(&short::remarks(view).join("\n"));
+    let mut charts = catalogue::draw(view, &records, sheet);
+    charts.retain(|chart| catalogue::has_enough_points(chart, view));
+    for svg in main_charts(view, &mut charts, sheet) {
         text += &format!("<section>{}</section>\n", wide(&svg));
     }
     let mut parts = vec![
-        ("Rows with their ranges", joined::layout(cells, &records.latencies).iter().map(table).collect()),
-        ("Capacities", capacity::layout(cells).iter().map(table).collect()),
-        ("Groups", groups::layout(cells, Extent::Whole).iter().map(table).collect()),
-        ("With a resource doubled", what_if::layout(cells).iter().map(table).collect()),
-        ("Median latency at each site", sites::side_by_side(&Sited::all(cells)).iter().map(table).collect()),
-        ("Sites", sites::layouts(cells, false).iter().flatten().map(table).collect()),
-        ("Use", usage::layout(cells).iter().map(table).collect()),
+        ("Rows with their ranges", joined::layout(view, &records.latencies).iter().map(table).collect()),
+        ("Capacities", capacity::layout(view).iter().map(table).collect()),
+        ("Groups", groups::layout(view, Extent::Whole).iter().map(table).collect()),
+        ("With a resource doubled", what_if::layout(view).iter().map(table).collect()),
+        ("Median latency at each site", sites::side_by_side(&Sited::all(view)).iter().map(table).collect()),
+        ("Sites", sites::layouts(view, false).iter().flatten().map(table).collect()),
+        ("Use", usage::layout(view).iter().map(table).collect()),
         (
             "Effects of faults",
-            fault_table::table(cells, Extent::Whole).map(|it| with_meanings(&it, origin)).unwrap_or_default(),
+            fault_table::table(view, Extent::Whole).map(|it| with_meanings(&it, origin)).unwrap_or_default(),
         ),
-        ("What the members report", server::layout(cells).iter().map(table).collect()),
+        ("What the members report", server::layout(view).iter().map(table).collect()),
     ];
     let mut add = |heading, content: String| match parts.iter_mut().find(|(known, _)| *known == heading) {
         Some((_, known)) => *known += &content,
         None => parts.push((heading, content)),
     };
     charts.into_iter().for_each(|chart| add(chart.heading, chart.svg));
-    add(catalogue::STAGES, paragraph(&causes::sentences(&catalogue::explained(cells))));
-    ratio_table::of_run(cells)
-        .iter()
-        .map(RatioTable::layout)
-        .for_each(|it| add(catalogue::RATIOS, table(&it)));
-    add("Counters of the protocols", own_counters(run, origin).unwrap_or_default());
-    add("All rows", with_meanings(&figures::all(cells, Extent::Whole), origin));
+    add(catalogue::STAGES, paragraph(&causes::sentences(&catalogue::explained(view))));
+    view.ratios().iter().map(RatioTable::layout).for_each(|it| add(catalogue::RATIOS, table(&it)));
+    add("Counters of the protocols", own_counters(run, view).unwrap_or_default());
+    add("All rows", with_meanings(&figures::all(view, Extent::Whole), origin));
     // An unfinished run of an earlier release has no manifest.
     if manifest.machine.cores > 0 {
         let (heading, on) = match origin.cluster() {
@@ -166,20 +165,20 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         let conditions = format!("{} {on} {}", manifest.run, crate::format::conditions::in_words(run)?);
         add(heading, format!("<pre>{}</pre>\n{}", Escaped(&manifest.command), paragraph(&conditions)));
     }
-    let noise = disturbances(cells).unwrap_or_default();
-    let remarks = [verdicts_in_words(cells), doubts(cells), noise, manifest.remarks.join("\n")];
+    let noise = disturbances(view).unwrap_or_default();
+    let remarks = [verdicts_in_words(view), doubts(view.cells()), noise, manifest.remarks.join("\n")];
     add("Remarks", remarks.iter().map(|text| paragraph(text)).collect());
     parts.retain(|(_, content)| !content.is_empty());
     Ok(text + &parts.iter().map(|(heading, content)| folded(heading, content)).collect::<String>())
 }
 
 /// The charts that are not folded. Those among `charts` are taken out.
-fn main_charts(cells: &[Cell], charts: &mut Vec<Drawn>, sheet: Sheet<'_>) -> Vec<String> {
+fn main_charts(view: &View<'_>, charts: &mut Vec<Drawn>, sheet: Sheet<'_>) -> Vec<String> {
     let mut take = |heading: &str| {
         let is_few = charts.iter().filter(|it| it.heading == heading).count() <= UNFOLDED_MAX;
         Vec::from_iter(charts.extract_if(.., |it| is_few && it.heading == heading).map(|it| it.svg))
     };
-    let plain = &short::plain(cells);
+    let plain = &short::plain(view);
     let mut main = Vec::new();
     if short::has_faults(plain) {
         main.extend(take(catalogue::OVER_TIME));
@@ -212,8 +211,8 @@ fn paragraph(text: &str) -> String {
 }
 
 /// The tables of the counters that protocols declare, and their meanings.
-fn own_counters(run: &Run, origin: &Origin) -> Option<String> {
-    let tables: String = counters::layouts(&run.cells).iter().map(|it| table(it, origin)).collect();
+fn own_counters(run: &Run, view: &View<'_>) -> Option<String> {
+    let tables: String = counters::layouts(view).iter().map(|it| table(it, &view.origin)).collect();
     let of_system = |(system, own): (&String, &BTreeMap<String, String>)| {
         own.iter()
             .map(|(name, meaning)| meaning_line(&format!("{name} of {system}"), meaning))

@@ -5,6 +5,7 @@ mod turns;
 
 use std::{fs, path::Path};
 
+use crate::View;
 use crate::format::{course::Course, run_dir::files_of};
 use crate::internal::*;
 use crate::tables::usage;
@@ -92,7 +93,8 @@ fn every_file_table_and_chart_of_a_prediction_names_its_cluster() {
         };
         assert!(is_labelled && !text.contains("measurement"), "{}: {text}", path.display());
     }
-    let (page, terminal) = (fs::read_to_string(write_page(&run).unwrap()).unwrap(), tables(&run.cells, None));
+    let (page, terminal) =
+        (fs::read_to_string(write_page(&run).unwrap()).unwrap(), tables(&View::of(&run.cells), None));
     let parts = [
         (&page, "<title>", "</title>"),
         (&page, "<table>", "</p>"),
@@ -112,11 +114,14 @@ fn every_file_table_and_chart_of_a_prediction_names_its_cluster() {
             );
         }
     }
-    assert!(sentence(&run.cells).contains(LABEL));
+    assert!(sentence(&View::of(&run.cells)).contains(LABEL));
     let at_rate = |system| cell_of(system, 1, 900.0).named("rate").offered(900.0);
     let both = ["raft", "pbft"].map(|system| [cell_of(system, 1, 5e3), at_rate(system)]).concat();
-    assert_eq!(short(&all_predicted(both, "lan"), None).replace('\n', " ").matches(LABEL).count(), 2);
-    assert!(!tables(&sample_run(), None).contains("redicted"));
+    assert_eq!(
+        short(&View::of(&all_predicted(both, "lan")), None).replace('\n', " ").matches(LABEL).count(),
+        2
+    );
+    assert!(!tables(&View::of(&sample_run()), None).contains("redicted"));
     let stored = [Stored {
         commit: String::new(),
         is_cut_off: false,
@@ -154,8 +159,12 @@ fn a_predicted_cell_keeps_its_name_in_every_output() {
             run: run.clone(),
         }];
         let trend = Trend::of("a", &stored, false).text(None, true);
-        let texts =
-            [tables(&run.cells, None), text(&compared, None, false), json(&compared).to_string(), trend];
+        let texts = [
+            tables(&View::of(&run.cells), None),
+            text(&compared, None, false),
+            json(&compared).to_string(),
+            trend,
+        ];
         let all =
             files.iter().map(|path| fs::read_to_string(path).unwrap()).chain(texts).chain([root.text()]);
         Vec::from_iter(all.map(|text| text.matches(name).count()))
@@ -179,8 +188,8 @@ fn the_book_shows_a_prediction_only_where_a_block_names_it() {
 fn use_is_that_of_the_median_round_and_the_terminal_joins_many_followers() {
     let cells = [(1, 0.9), (2, 0.1), (3, 0.7)]
         .map(|(round, share)| predicted(cell_of("raft", round, 1e3 * share), "lan", share));
-    assert_eq!(usage::layout(&cells).unwrap().rows.len(), 7);
-    let narrow = usage::narrow(&cells);
+    assert_eq!(usage::layout(&View::of(&cells)).unwrap().rows.len(), 7);
+    let narrow = usage::narrow(&View::of(&cells));
     let shown = Vec::from_iter(narrow[0].rows.iter().map(|row| [&row[1].value, &row[2].value]));
     assert_eq!(shown, [["leader 0", "70"], ["others", "10–35"]]);
     assert_eq!(narrow[1].rows[0][1].value, "the leader's loop, 0.7");
@@ -190,7 +199,7 @@ fn use_is_that_of_the_median_round_and_the_terminal_joins_many_followers() {
 fn a_capacity_has_the_bottleneck_of_the_next_rate_if_only_that_is_saturated() {
     for (passed, failed, shown) in [(0.5, 0.99, "0.99"), (0.5, 0.75, "0.5"), (1.0, 0.99, "1")] {
         let cells = [predicted(searched(1e3, 1), "lan", passed), predicted(searched(2e3, 50), "lan", failed)];
-        let row = &usage::layout(&cells).unwrap().rows[0];
+        let row = &usage::layout(&View::of(&cells)).unwrap().rows[0];
         assert!(row[2].value == (100.0 * passed).to_string() && row[7].value.ends_with(shown), "{row:?}");
     }
 }

@@ -2,18 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::analysis::{
-    capacity::{Capacity, capacities, verdicts_in_words},
-    causes::causes,
-    objective::Objective,
-    ratios::{Compared, Metric},
-    rows::{Row, rows},
-    sites::Sited,
-};
+use crate::View;
+use crate::analysis::quantity::Quantity;
+use crate::analysis::view::verdicts_in_words;
+use crate::analysis::{capacity::Capacity, causes::causes, objective::Objective, rows::Row, sites::Sited};
 use crate::format::{
     faults::has_struck,
     numbers::{as_typed, count, nanoseconds, or_absent},
-    origin::Origin,
     place::{LOAD, short_name},
 };
 use crate::tables::ranking::{certainty, keep_comparable};
@@ -21,33 +16,33 @@ use crate::tables::{congestion, groups, layout::Entry, lost_sites, sites, unreco
 use crate::{Cell, Place, Validity, spread::Spread};
 
 /// A wrong verdict if there is one; otherwise the capacities, the longest outage, or the fastest and the slowest row under one load.
-pub fn sentence(cells: &[Cell]) -> String {
-    if cells.is_empty() {
+pub fn sentence(view: &View<'_>) -> String {
+    if view.cells.is_empty() {
         return "Nothing was measured.".to_owned();
     }
-    let plain = &Vec::from_iter(cells.iter().filter(|cell| what_if::is_plain(cell)).cloned());
-    let said = of_verdicts(cells)
+    let plain = &view.only(what_if::is_plain);
+    let said = of_verdicts(view)
         .or_else(|| of_capacities(plain))
         .or_else(|| of_faults(plain))
         .or_else(|| of_sites(plain))
         .or_else(|| of_loads(plain));
     let losses = lost_sites::sentences(plain);
     let leaders = if losses.is_empty() { sites::best_leaders(plain) } else { losses };
-    Origin::of(cells).labelled(
-        said.unwrap_or_else(|| verdicts_in_words(cells))
+    view.origin.labelled(
+        said.unwrap_or_else(|| verdicts_in_words(view))
             + "."
             + &unrecovered::sentence(plain)
             + &congestion::sentence(plain)
             + &leaders
             + &groups::sentences(plain)
-            + &what_if::sentences(cells),
+            + &what_if::sentences(view),
     )
 }
 
 /// The `INVALID` rows in a sentence; `None` if there are none. The steps of a search may overload a system on purpose, and do not count.
-pub fn invalid_rows(cells: &[Cell]) -> Option<String> {
+pub fn invalid_rows(view: &View<'_>) -> Option<String> {
     let is_invalid = |cell: &&Cell| cell.validity == Validity::Invalid && Objective::of(cell).is_none();
-    let invalid: Vec<&Cell> = cells.iter().filter(is_invalid).collect();
+    let invalid: Vec<&Cell> = view.cells().filter(is_invalid).collect();
     let first = invalid.first()?;
     let reasons = Vec::from_iter(first.reasons.iter().map(|reason| reason.name())).join(", ");
     let row = format!("{} in {} ({reasons})", first.system, first.cell);
@@ -57,20 +52,20 @@ pub fn invalid_rows(cells: &[Cell]) -> Option<String> {
     })
 }
 
-fn of_verdicts(cells: &[Cell]) -> Option<String> {
-    let unexpected = cells.iter().filter(|cell| !cell.is_as_expected());
+fn of_verdicts(view: &View<'_>) -> Option<String> {
+    let unexpected = view.cells().filter(|cell| !cell.is_as_expected());
     let Cell { system, cell, verdict, expected, .. } = unexpected.clone().max_by_key(|cell| cell.verdict)?;
     let others = match unexpected.count() {
         1 => String::new(),
-        count => format!("; {count} {}s did not pass their check", Origin::of(cells).noun()),
+        count => format!("; {count} {}s did not pass their check", view.origin.noun()),
     };
     let consequence =
         expected.map_or("so its numbers are no result".to_owned(), |it| format!("but must be {}", it.name()));
     Some(format!("The verdict of {system} in {cell} is {}, {consequence}{others}", verdict.name()))
 }
 
-fn of_capacities(cells: &[Cell]) -> Option<String> {
-    let mut all = capacities(cells);
+fn of_capacities(view: &View<'_>) -> Option<String> {
+    let mut all = view.capacities().to_vec();
     // The most lenient objective shows most of the systems.
     let objective = all.iter().map(|it| it.objective).max_by_key(|objective| objective.limit_ns())?;
     all.retain(|it| it.objective == objective);
@@ -88,8 +83,8 @@ fn of_capacities(cells: &[Cell]) -> Option<String> {
     Some(if all.len() == 1 { first } else { format!("{first}, and {} of {}", names[1], rate(lowest)) })
 }
 
-fn of_faults(cells: &[Cell]) -> Option<String> {
-    let struck = cells.iter().filter(|cell| cell.fault_schedule.is_some());
+fn of_faults(view: &View<'_>) -> Option<String> {
+    let struck = view.cells().filter(|cell| cell.fault_schedule.is_some());
     let mut planned = struck.clone().flat_map(|cell| cell.faults.iter().map(move |fault| (fault, cell)));
     if let Some((fault, Cell { system, cell, .. })) = planned.find(|(fault, cell)| !has_struck(fault, cell)) {
         return Some(format!(
@@ -115,27 +110,31 @@ fn of_faults(cells: &[Cell]) -> Option<String> {
 }
 
 /// Of the rows with clients at several sites, if they are all comparable.
-fn of_sites(cells: &[Cell]) -> Option<String> {
-    let mut all = Sited::all(cells);
+fn of_sites(view: &View<'_>) -> Option<String> {
+    let mut all = Sited::all(view);
     all.retain(|it| it.sites().len() > 1);
     keep_comparable(&mut all, |it| Some(it.row.first));
     sites::best_rows(&all).filter(|_| all.iter().all(|it| it.setting() == all[0].setting()))
 }
 
 /// Of the load with the most rows. Among those, a closed loop comes first, and then the highest throughput.
-fn of_loads(cells: &[Cell]) -> Option<String> {
+fn of_loads(view: &View<'_>) -> Option<String> {
     let mut by_load: BTreeMap<&str, Vec<Row<'_>>> = BTreeMap::new();
     for row in
-        rows(cells).into_iter().filter(|row| row.first.is_service() && row.validity != Validity::Invalid)
+        view.rows().iter().cloned().filter(|row| row.first.is_service() && row.validity != Validity::Invalid)
     {
         by_load.entry(&row.first.load).or_default().push(row);
     }
     let median = |spread: Option<Spread>| spread.map(|spread| spread.median);
     let (load, mut rows) = by_load.into_iter().max_by_key(|(_, rows)| {
-        (rows.len(), rows[0].first.is_closed_loop(), median(rows[0].throughput_per_s).unwrap_or(0.0) as u64)
+        (
+            rows.len(),
+            rows[0].first.is_closed_loop(),
+            median(rows[0].range(Quantity::THROUGHPUT)).unwrap_or(0.0) as u64,
+        )
     })?;
     let is_closed = rows[0].first.is_closed_loop();
-    let figure = |row: &Row<'_>| if is_closed { row.throughput_per_s } else { row.p50_ns };
+    let figure = |row: &Row<'_>| row.range(if is_closed { Quantity::THROUGHPUT } else { Quantity::P50 });
     rows.retain(|row| figure(row).is_some_and(|spread| spread.median > 0.0));
     keep_comparable(&mut rows, |row| Some(row.first));
     keep_one_setting(&mut rows, |row| (&row.first.system, row.first.place.clone()));
@@ -145,11 +144,12 @@ fn of_loads(cells: &[Cell]) -> Option<String> {
     let settings = [best, worst].map(|row| in_words(row.first));
     let [name, other] = names([(&best.first.system, &settings[0]), (&worst.first.system, &settings[1])]);
     let (own, others) = (figure(best)?, figure(worst)?);
-    let p99 = |row: &Row<'_>| or_absent(median(row.p99_ns), nanoseconds);
-    let with_p99 = |words: &str| best.p99_ns.map(|_| format!("{words}{}", p99(best))).unwrap_or_default();
+    let p99 = |row: &Row<'_>| or_absent(median(row.range(Quantity::P99)), nanoseconds);
+    let with_p99 =
+        |words: &str| best.range(Quantity::P99).map(|_| format!("{words}{}", p99(best))).unwrap_or_default();
     let compared = match is_closed {
-        true => Compared::of(cells, &best.cells, &worst.cells, Metric::Throughput)?,
-        false => Compared::of(cells, &worst.cells, &best.cells, Metric::P50)?,
+        true => view.compared(best, worst, Quantity::THROUGHPUT)?,
+        false => view.compared(worst, best, Quantity::P50)?,
     };
     let factor = compared
         .value()
@@ -231,9 +231,9 @@ mod tests {
     #[test]
     fn a_fault_that_never_struck_is_named_instead_of_the_outages_of_others() {
         let (mut cells, _) = crate::testing::fault_run();
-        assert!(sentence(&cells).starts_with("The longest outage is"));
+        assert!(sentence(&View::of(&cells)).starts_with("The longest outage is"));
         cells[1].faults[0].at_ns = None;
-        assert!(sentence(&cells).starts_with("The fault kill-leader never struck"));
+        assert!(sentence(&View::of(&cells)).starts_with("The fault kill-leader never struck"));
     }
 
     #[test]
@@ -242,10 +242,10 @@ mod tests {
             .map(|(system, per_s)| cell_of(system, 1, per_s));
         cells[1].freshness.promise = Some("eventual".into());
         let expected = "raft completes 60k ops/s and pbft 20k, in a single round, which ranks nothing.";
-        assert!(sentence(&cells).ends_with(expected), "{}", sentence(&cells));
+        assert!(sentence(&View::of(&cells)).ends_with(expected), "{}", sentence(&View::of(&cells)));
         cells[3].verdict = Verdict::Violated;
         assert_eq!(
-            sentence(&cells),
+            sentence(&View::of(&cells)),
             "The verdict of abd in saturated is VIOLATED, so its numbers are no result."
         );
     }
@@ -258,7 +258,11 @@ mod tests {
                     cell_of(system, 1, per_s).named(format!("cell/replicas={replicas}"))
                 },
             );
-        assert!(sentence(&cells).contains("in cell/replicas=4, raft completes 60k"), "{}", sentence(&cells));
+        assert!(
+            sentence(&View::of(&cells)).contains("in cell/replicas=4, raft completes 60k"),
+            "{}",
+            sentence(&View::of(&cells))
+        );
     }
 
     #[test]
@@ -267,7 +271,7 @@ mod tests {
             .map(|(system, is_on, per_s)| {
                 cell_of(system, 1, per_s).named(format!("cell/{system}.batching={is_on}"))
             });
-        let said = sentence(&cells);
+        let said = sentence(&View::of(&cells));
         assert_eq!(said.matches("batching=").count(), 1, "{said}");
         assert!(
             [["90k", "30k"], ["60k", " 1k"]].iter().any(|pair| pair.iter().all(|it| said.contains(it))),
@@ -277,9 +281,9 @@ mod tests {
 
     #[test]
     fn a_search_is_answered_by_its_capacity_and_a_fault_by_its_outage() {
-        let search = sentence(&[searched(1_000.0, 1), searched(2_000.0, 90)]);
+        let search = sentence(&View::of(&[searched(1_000.0, 1), searched(2_000.0, 90)]));
         assert!(search.ends_with("raft has a capacity of 1k–2k ops/s."), "{search}");
-        let recovered = sentence(&fault_run().0[..2]);
+        let recovered = sentence(&View::of(&fault_run().0[..2]));
         assert!(recovered.ends_with("is 231 ms, of raft under kill-leader."), "{recovered}");
     }
 
@@ -287,7 +291,7 @@ mod tests {
     fn an_outage_that_was_cut_off_is_a_lower_bound_and_its_system_is_named() {
         let (mut cells, _) = fault_run();
         cells[2].faults[0].is_cut_off = true;
-        let said = sentence(&cells);
+        let said = sentence(&View::of(&cells));
         assert!(said.contains("is at least 231 ms, of raft under kill-leader. Not recovered"), "{said}");
         assert!(said.ends_with("raft from kill-leader (1 of 3 rounds)."), "{said}");
     }
@@ -295,11 +299,11 @@ mod tests {
     #[test]
     fn an_invalid_row_is_named_unless_it_is_a_step_of_a_search() {
         let invalid = |cell| Cell { validity: Validity::Invalid, reasons: vec![Reason::Errors], ..cell };
-        let said = invalid_rows(&[cell_of("abd", 1, 1.0), invalid(cell_of("raft", 1, 1.0))]);
+        let said = invalid_rows(&View::of(&[cell_of("abd", 1, 1.0), invalid(cell_of("raft", 1, 1.0))]));
         assert_eq!(
             said.unwrap(),
             "a row is INVALID, so its numbers are no result: raft in saturated (ERRORS)"
         );
-        assert_eq!(invalid_rows(&[invalid(searched(2_000.0, 90))]), None);
+        assert_eq!(invalid_rows(&View::of(&[invalid(searched(2_000.0, 90))])), None);
     }
 }

@@ -1,11 +1,7 @@
 //! Builds a table column by column. Figures come from the [list](crate::analysis::quantity), so they are equal in all tables.
 
-use crate::analysis::{
-    doubt::Doubt,
-    quantity::{Quantity, Round},
-    rows::Row,
-    view::Line,
-};
+use crate::Cell;
+use crate::analysis::{doubt::Doubt, quantity::Quantity, rows::Row};
 use crate::format::{
     latencies::Latencies,
     metrics::{self, FAILED, FAULT_RETRIES, Metric, P99_BEFORE, VALIDITY},
@@ -182,12 +178,12 @@ impl<'a, R> Table<'a, R> {
 }
 
 /// A figure of these rounds.
-pub(crate) fn bare(quantity: &Quantity, rounds: &[Round<'_>]) -> Entry {
+pub(crate) fn bare(quantity: &Quantity, rounds: &[&Cell]) -> Entry {
     number(or_absent(quantity.joined(rounds), quantity.form_in_column()))
 }
 
 /// The same above its interval.
-pub(crate) fn ranged(quantity: &Quantity, rounds: &[Round<'_>]) -> Entry {
+pub(crate) fn ranged(quantity: &Quantity, rounds: &[&Cell]) -> Entry {
     let detail = quantity.interval(rounds).map(|(low, high)| range(low, high, quantity.form_in_column()));
     Entry { detail: detail.unwrap_or_default(), ..bare(quantity, rounds) }
 }
@@ -197,13 +193,13 @@ pub(crate) fn spread(spread: Spread, form: fn(f64) -> String) -> Entry {
     number(form(spread.median)).above(range(spread.min, spread.max, form))
 }
 
-impl Line<'_> {
+impl Row<'_> {
     pub(crate) fn bare(&self, metric: Metric) -> Entry {
-        bare(&Quantity::of_metric(metric), &self.rounds)
+        bare(&Quantity::of_metric(metric), &self.cells)
     }
 
     pub(crate) fn ranged(&self, metric: Metric) -> Entry {
-        ranged(&Quantity::of_metric(metric), &self.rounds)
+        ranged(&Quantity::of_metric(metric), &self.cells)
     }
 
     /// A quantile of the merged histograms.
@@ -213,9 +209,7 @@ impl Line<'_> {
 
         number(or_absent(quantity.among(&all), quantity.form_in_column()))
     }
-}
 
-impl Row<'_> {
     /// An entry with the doubt about this row, for a table without verdicts and validities.
     pub(crate) fn marked(&self, entry: Entry) -> Entry {
         entry.marked(self.doubt())

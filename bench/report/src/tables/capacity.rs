@@ -2,31 +2,31 @@
 
 use serde_json::{Value, json};
 
+use crate::View;
 use crate::analysis::{
-    capacity::{Capacity, GOODPUT_MIN, Obstacle, Search, capacities, is_confirmation, visible_p99_ns},
+    capacity::{Capacity, GOODPUT_MIN, Obstacle, Search, is_confirmation, visible_p99_ns},
     objective::Objective,
     parameters::shared_parameters,
-    quantity::{Quantity, Round, Section},
+    quantity::{Quantity, Section},
 };
 use crate::format::{
     metrics::{CAPACITY, CELL, DRAINED, INTERPOLATED, OBSTACLE, OVERLOAD, SYSTEM},
     numbers::{ABSENT, count, nanoseconds, or_absent},
-    origin::Origin,
 };
 use crate::statistics::Estimate;
 use crate::tables::{
-    builder::{Table, bare},
+    builder::Table,
     layout::{Entry, Layout, number, word},
 };
 use crate::{Cell, FaultEffect, Reason};
 
 /// The capacities as a table; `None` if the rows show none.
-pub fn layout(cells: &[Cell]) -> Option<Layout> {
-    table(cells, true)
+pub fn layout(view: &View<'_>) -> Option<Layout> {
+    table(view, true)
 }
 
 /// The capacities for programs, with their rounds joined as in the table.
-pub fn listed(cells: &[Cell]) -> Vec<Value> {
+pub fn listed(view: &View<'_>) -> Vec<Value> {
     let object = |it: &Capacity<'_>| {
         let estimate = it.estimate();
         json!({
@@ -41,12 +41,12 @@ pub fn listed(cells: &[Cell]) -> Vec<Value> {
             "high_per_s": estimate.as_ref().map(|it| it.interval.end().exp()),
         })
     };
-    capacities(cells).iter().map(object).collect()
+    view.capacities().iter().map(object).collect()
 }
 
 /// The book has only rates that were measured, and no estimates.
-pub(crate) fn table(cells: &[Cell], with_estimates: bool) -> Option<Layout> {
-    let mut capacities = capacities(cells);
+pub(crate) fn table(view: &View<'_>, with_estimates: bool) -> Option<Layout> {
+    let mut capacities = view.capacities().to_vec();
     if with_estimates {
         capacities
             .sort_by(|a, b| a.cell.cmp(&b.cell).then(b.estimated_per_s().total_cmp(&a.estimated_per_s())));
@@ -65,7 +65,7 @@ pub(crate) fn table(cells: &[Cell], with_estimates: bool) -> Option<Layout> {
         .only_if(capacities.iter().any(|it| it.cell != first.cell))
         .column(SYSTEM, |it| word(it.system))
         .column(CAPACITY, |it| if has_intervals { it.estimated_entry() } else { it.entry() })
-        .figures(Quantity::columns(Section::Capacities, cells), Capacity::figure)
+        .figures(view.columns(Section::Capacities), Capacity::figure)
         .column(OBSTACLE, |it| word(it.beyond().unwrap_or_default()))
         .column(OVERLOAD, |it| it.figure(&Quantity::of_metric(OVERLOAD)))
         .column(DRAINED, |it| it.drained().above(failures(it.failed_in_overload())))
@@ -75,14 +75,14 @@ pub(crate) fn table(cells: &[Cell], with_estimates: bool) -> Option<Layout> {
     let is_host_late = obstacles.into_iter().any(|obstacle| obstacle == Some(Obstacle::HostMachine));
     let late = format!(
         ". sent late: the {} delayed the load generator too, so it cannot show whether the system keeps this SLO at higher rates (≥)",
-        Origin::of(cells).hardware()
+        view.origin.hardware()
     );
     let caption = format!(
         "{}. at it: at the highest rate that passed. beyond it: at the end of the same search. overload, drained after: from the first round, in which clients offer \
              1.5 times its capacity for two seconds; the throughput meanwhile relative to that capacity, and the time until the backlog \
              had completed or failed.{estimates} Load: {}{}",
         if has_intervals { estimated_definition(&capacities) } else { definition(&capacities) },
-        shared_parameters(cells),
+        shared_parameters(view.cells()),
         if is_host_late { &late } else { "" }
     );
     Some(table.failures(Capacity::failed).layout(caption))
@@ -177,11 +177,11 @@ impl Capacity<'_> {
     }
 
     pub(super) fn figure(&self, quantity: &Quantity) -> Entry {
-        bare(quantity, &Round::of_capacity(self))
+        number(or_absent(quantity.at_capacity(self), quantity.form_in_column()))
     }
 
     fn interpolated_per_s(&self) -> Option<f64> {
-        Quantity::of_metric(INTERPOLATED).joined(&Round::of_capacity(self))
+        Quantity::of_metric(INTERPOLATED).at_capacity(self)
     }
 
     pub(super) fn beyond(&self) -> Option<String> {
@@ -201,7 +201,7 @@ impl Capacity<'_> {
         let rest_ns = self
             .overload()
             .and_then(|(cell, it)| Some((cell.measure_ms * 1_000_000).saturating_sub(it.until_ns?)));
-        number(match Quantity::of_metric(DRAINED).joined(&Round::of_capacity(self)) {
+        number(match Quantity::of_metric(DRAINED).at_capacity(self) {
             Some(0.0) => "at once".to_owned(),
             Some(ns) => nanoseconds(ns),
             None => rest_ns.map_or(ABSENT.to_owned(), |ns| format!("> {}", nanoseconds(ns as f64))),

@@ -103,7 +103,7 @@ pub fn json(comparison: &Comparison) -> Value {
         })
     };
     let origin = |it: &Origin| json!({ "predicted": it.cluster().is_some(), "cluster": it.cluster() });
-    let [before, after] = comparison.scope().origins.each_ref().map(origin);
+    let [before, after] = comparison.scope.origins.each_ref().map(origin);
     json!({
         "origins": { "before": before, "after": after },
         "answer": comparison.answer(),
@@ -130,13 +130,13 @@ impl Comparison {
 
     /// What the systems ran on, which may have changed instead of them.
     fn hardware(&self) -> &'static str {
-        let [before, after] = &self.scope().origins;
+        let [before, after] = &self.scope.origins;
         if *before == Origin::Measured { after.hardware() } else { before.hardware() }
     }
 
     /// Which run is predicted, in words; `None` if both were measured.
     fn origins(&self) -> Option<String> {
-        let [before, after] = &self.scope().origins;
+        let [before, after] = &self.scope.origins;
         before.cluster().or(after.cluster())?;
         Some(format!("Before: {}; after: {}", before.words(), after.words()))
     }
@@ -339,7 +339,7 @@ impl Comparison {
                 .then_some(on_turns),
             on_floor,
             lacks_floor.then_some(without_floor),
-            titled("Conditions of the second run", &self.scope().conditions),
+            titled("Conditions of the second run", &self.scope.conditions),
             (has_method && self.figures.iter().any(is_batched)).then_some(on_counts),
             titled("Thresholds", &self.noise).filter(|_| has_method),
             titled("Not compared", &self.left_out),

@@ -1,17 +1,17 @@
 //! The sentence that names the rows that a congestion window limits.
 
 use crate::Cell;
-use crate::analysis::view::Line;
+use crate::View;
 use crate::format::congestion::limiting_share;
 
 /// Most rows that the sentence names.
 const ROWS_MAX: usize = 3;
 
 /// The sentence, after a space; empty unless a row was limited in at least half of its rounds.
-pub(super) fn sentence(cells: &[Cell]) -> String {
-    let (lines, mut names) = (Line::fixed(cells), Vec::new());
+pub(super) fn sentence(view: &View<'_>) -> String {
+    let (lines, mut names) = (view.fixed(), Vec::new());
     let has_one_cell = lines.iter().all(|line| line.first.cell == lines[0].first.cell);
-    for line in &lines {
+    for line in lines {
         let limited = line.cells.iter().filter(|cell| limiting_share(cell).is_some()).count();
         if 2 * limited >= line.cells.len() {
             let Cell { system, cell, .. } = line.first;
@@ -44,8 +44,8 @@ mod tests {
     #[test]
     fn only_rows_whose_windows_were_often_full_are_named() {
         let cells = [row("abd", 0.02, None), row("raft", 0.8, None), cell_of("etcd", 1, 900.0)];
-        assert_eq!(sentence(&cells), " QUIC's congestion window limits raft.");
-        assert_eq!(sentence(&cells[..1]), "");
+        assert_eq!(sentence(&View::of(&cells)), " QUIC's congestion window limits raft.");
+        assert_eq!(sentence(&View::of(&cells[..1])), "");
     }
 
     #[test]
@@ -59,6 +59,6 @@ mod tests {
             sentence: sentence_of_link,
         };
         let prediction = Prediction { bottleneck: Some(link), ..Prediction::default() };
-        assert_eq!(sentence(&[row("raft", 0.8, Some(prediction))]), "");
+        assert_eq!(sentence(&View::of(&[row("raft", 0.8, Some(prediction))])), "");
     }
 }

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::Cell;
+use crate::View;
 use crate::analysis::{
     quantity::{Quantity, divided},
-    view::Line,
+    rows::Row,
 };
 use crate::format::{
     metrics::{CELL, SYSTEM},
@@ -21,27 +21,27 @@ use crate::tables::{
 const CAPTION: &str = "the protocol's own counters: all replicas together during the window, and per operation; median of the rounds. The report explains each";
 
 /// A table for each system whose rows have counters.
-pub fn layouts(cells: &[Cell]) -> Vec<Layout> {
-    let mut lines = Line::all(cells);
+pub fn layouts(view: &View<'_>) -> Vec<Layout> {
+    let mut lines = view.rows().to_vec();
     lines.sort_by_key(|it| &it.first.system);
     lines.chunk_by(|a, b| a.first.system == b.first.system).filter_map(layout).collect()
 }
 
-fn layout(lines: &[Line<'_>]) -> Option<Layout> {
-    let cells = || lines.iter().flat_map(|line| &line.cells);
-    let names = BTreeSet::from_iter(cells().flat_map(|cell| cell.counters.iter()).map(|(name, _)| name));
+fn layout(lines: &[Row<'_>]) -> Option<Layout> {
+    let rounds = || lines.iter().flat_map(|line| &line.cells);
+    let names = BTreeSet::from_iter(rounds().flat_map(|cell| cell.counters.iter()).map(|(name, _)| name));
     let mut table =
         Table::of(lines).column(CELL, |it| word(&it.first.cell)).column(SYSTEM, |it| word(&it.first.system));
     for name in &names {
         let figure = |id: &str| Quantity::named(&format!("{id}.{name}"));
-        let (heading, shown, per_op) = match cells().find_map(|cell| divided(cell, name)) {
+        let (heading, shown, per_op) = match rounds().find_map(|cell| divided(cell, name)) {
             Some((Some(time), _)) => (&format!("mean {time}"), figure("counter mean")?, None),
             Some(_) => (*name, figure("counter share")?, None),
             None => (*name, figure("counter")?, figure("counter/op")),
         };
         table = table.titled(&heading.replace('_', " "), |line| {
-            let per_op = per_op.as_ref().and_then(|it| it.joined(&line.rounds));
-            bare(&shown, &line.rounds).above(per_op.map(|it| format!("{}/op", count(it))).unwrap_or_default())
+            let per_op = per_op.as_ref().and_then(|it| it.joined(&line.cells));
+            bare(&shown, &line.cells).above(per_op.map(|it| format!("{}/op", count(it))).unwrap_or_default())
         });
     }
     (!names.is_empty()).then(|| table.layout(CAPTION.to_owned()))
@@ -50,6 +50,7 @@ fn layout(lines: &[Line<'_>]) -> Option<Layout> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Cell;
     use crate::numbers::{nanoseconds, or_absent, percent};
     use crate::testing::cell_of;
 
@@ -57,7 +58,7 @@ mod tests {
     fn only_systems_with_counters_have_a_table() {
         let counted =
             Cell { counters: [("sent_again".to_owned(), 10_000)].into(), ..cell_of("mine", 1, 1_000.0) };
-        let [table] = &layouts(&[cell_of("raft", 1, 1_000.0), counted])[..] else {
+        let [table] = &layouts(&View::of(&[cell_of("raft", 1, 1_000.0), counted]))[..] else {
             panic!("expected one table")
         };
         assert_eq!(table.headings, ["cell", "system", "sent again"]);
@@ -74,7 +75,7 @@ mod tests {
                 ("writes", writes),
             ];
             let counters = counters.map(|(name, value)| (name.to_owned(), value)).into();
-            layouts(&[Cell { counters, ..cell_of("mine", 1, 1_000.0) }]).remove(0)
+            layouts(&View::of(&[Cell { counters, ..cell_of("mine", 1, 1_000.0) }])).remove(0)
         };
         let values = |writes| [2, 3, 4].map(|column| table(writes).rows[0][column].value.clone());
         assert_eq!(table(4).headings[2..], ["mean commit", "fast of writes", "out of order", "writes"]);

@@ -1,7 +1,7 @@
 //! One effect of faults, with a row for each system and a column for each kind of fault.
 
-use crate::Cell;
-use crate::analysis::{quantity::Quantity, view::Line};
+use crate::View;
+use crate::analysis::quantity::Quantity;
 use crate::format::{
     metrics::{OFFERED, SYSTEM},
     numbers::{ABSENT, count, or_absent},
@@ -14,9 +14,9 @@ use crate::tables::{
 };
 
 /// Fails if a system has several rows for one kind of fault.
-pub(crate) fn layout(cells: &[Cell], quantity: &Quantity) -> Result<Layout, String> {
-    let lines = Line::fixed(cells);
-    let faults = Fault::all(&lines);
+pub(crate) fn layout(view: &View<'_>, quantity: &Quantity) -> Result<Layout, String> {
+    let lines = view.fixed();
+    let faults = Fault::all(lines);
     let mut systems = Vec::from_iter(faults.iter().map(|it| (it.line.is_eventual(), &it.line.first.system)));
     let mut kinds = Vec::from_iter(faults.iter().map(without_victim));
     systems.sort_unstable();
@@ -34,13 +34,13 @@ pub(crate) fn layout(cells: &[Cell], quantity: &Quantity) -> Result<Layout, Stri
         );
     }
     let offered_per_s = |system: &str| {
-        let rates = cells.iter().filter(|it| it.system == system).filter_map(|it| it.offered_per_s);
+        let rates = view.cells().filter(|it| it.system == system).filter_map(|it| it.offered_per_s);
         Spread::of(rates).map(|it| it.median)
     };
     let mut table = Table::of(&systems)
         .column(SYSTEM, |(_, system)| word(format!("`{system}`")))
         .column(OFFERED, |(_, system)| number(or_absent(offered_per_s(system), count)))
-        .only_if(cells.iter().any(|it| it.offered_per_s != cells[0].offered_per_s));
+        .only_if(view.cells().any(|it| it.offered_per_s != view.cells[0].offered_per_s));
     for kind in kinds {
         table = table.titled(kind, |(_, system)| match of(system, kind).first() {
             Some(fault) => fault.line.marked(fault.entry(quantity).above(String::new())),
@@ -59,6 +59,7 @@ fn without_victim<'a>(fault: &Fault<'a>) -> &'a str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Cell;
     use crate::FaultEffect;
     use crate::testing::{cell_of, fault};
 
@@ -79,13 +80,13 @@ mod tests {
             struck("raft", "power-loss", 700, 9e3),
             struck("abd", "kill:0", 20, 4e3),
         ];
-        let table = layout(&cells, &unavailable).unwrap();
+        let table = layout(&View::of(&cells), &unavailable).unwrap();
         assert_eq!(table.headings[2..], ["kill", "power-loss"]);
         assert_eq!(
             [table.row(0), table.row(1)],
             [["`abd`", "4k", "20 ms", ABSENT], ["`raft`", "9k", "200 ms", "700 ms"]]
         );
         cells.push(struck("abd", "kill:1", 30, 4e3));
-        assert!(layout(&cells, &unavailable).unwrap_err().contains("several rows"));
+        assert!(layout(&View::of(&cells), &unavailable).unwrap_err().contains("several rows"));
     }
 }

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::View;
 use crate::analysis::{
     quantity::{Part, Quantity, Section},
-    view::Line,
+    rows::Row,
 };
 use crate::format::{
     metrics::{CELL, FAULT, RECOVERED, STRUCK_AT, SYSTEM, VICTIM},
@@ -14,25 +15,25 @@ use crate::tables::{
     builder::{Extent, MetricTable, Table, median_of, ranged},
     layout::{Entry, Layout, number, word},
 };
-use crate::{Cell, FaultEffect, TRANSFER_LEADER, spread::Spread};
+use crate::{FaultEffect, TRANSFER_LEADER, spread::Spread};
 
 /// The fault at one place of a line, in the repeats that have it.
 pub(super) struct Fault<'a> {
-    pub(super) line: &'a Line<'a>,
+    pub(super) line: &'a Row<'a>,
     /// In the schedule.
     pub(super) place: usize,
     repeats: Vec<&'a FaultEffect>,
 }
 
 /// The table of the faults of a run's cells; `None` if there were none.
-pub fn layout(cells: &[Cell]) -> Option<Layout> {
-    Some(table(cells, Extent::Whole)?.layout)
+pub fn layout(view: &View<'_>) -> Option<Layout> {
+    Some(table(view, Extent::Whole)?.layout)
 }
 
-pub(crate) fn table(cells: &[Cell], extent: Extent) -> Option<MetricTable> {
+pub(crate) fn table(view: &View<'_>, extent: Extent) -> Option<MetricTable> {
     // The overloads of a search for a capacity are in its own table.
-    let lines = Line::fixed(cells);
-    let mut faults = Fault::all(&lines);
+    let lines = view.fixed();
+    let mut faults = Fault::all(lines);
     faults.sort_by_key(|it| (&it.line.first.cell, &it.line.first.system));
     let repeats = faults.iter().map(|it| it.repeats.len()).max()?;
     // A brief table has no names of cells if system and fault identify each row.
@@ -44,7 +45,7 @@ pub(crate) fn table(cells: &[Cell], extent: Extent) -> Option<MetricTable> {
         .column(FAULT, |it| word(it.kind()))
         .figures([Quantity::of_metric(STRUCK_AT)], Fault::entry)
         .column(VICTIM, |it| number(Vec::from_iter(it.repeats.iter().copied().map(replica)).join(" ")))
-        .figures(Quantity::columns(Section::Faults, cells), Fault::entry)
+        .figures(view.columns(Section::Faults), Fault::entry)
         .failures(Fault::failed);
     Some(table.finished(extent, |it| it.line.validity, caption(&faults, repeats, extent == Extent::Whole)))
 }
@@ -53,7 +54,7 @@ fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {
     let any = |is: fn(&FaultEffect) -> bool| faults.iter().flat_map(|it| &it.repeats).any(|it| is(it));
     let shows_bound = |it: &Fault<'_>| {
         let times = Quantity::listed().map(|time| time.at(Part::Fault(it.place)));
-        let mut bounded = times.filter_map(|time| time.bounded(&it.line.rounds));
+        let mut bounded = times.filter_map(|time| time.bounded(&it.line.cells));
         bounded.any(|time| !time.is_median_exact || is_whole && time.has_range())
     };
     let has_groups = faults.iter().any(|it| it.line.first.groups() > 1);
@@ -81,7 +82,7 @@ fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {
 }
 
 impl<'a> Fault<'a> {
-    pub(super) fn all(lines: &'a [Line<'a>]) -> Vec<Self> {
+    pub(super) fn all(lines: &'a [Row<'a>]) -> Vec<Self> {
         let mut faults = Vec::new();
         for line in lines {
             let at = |place: usize| Self {
@@ -107,18 +108,18 @@ impl<'a> Fault<'a> {
     }
 
     pub(super) fn median(&self, quantity: &Quantity) -> Option<f64> {
-        quantity.at(Part::Fault(self.place)).joined(&self.line.rounds)
+        quantity.at(Part::Fault(self.place)).joined(&self.line.cells)
     }
 
     /// Whether the median is only known to be at least what [`figure`](Self::figure) says.
     pub(super) fn is_lower_bound(&self, quantity: &Quantity) -> bool {
-        quantity.at(Part::Fault(self.place)).bounded(&self.line.rounds).is_some_and(|it| !it.is_median_exact)
+        quantity.at(Part::Fault(self.place)).bounded(&self.line.cells).is_some_and(|it| !it.is_median_exact)
     }
 
     /// The median has the lower bounds of the times that were cut off, and leaves out other repeats without a value. `None` if no
     /// repeat has either.
     pub(super) fn figure(&self, quantity: &Quantity) -> Option<Entry> {
-        let (own, rounds) = (quantity.at(Part::Fault(self.place)), &self.line.rounds);
+        let (own, rounds) = (quantity.at(Part::Fault(self.place)), &self.line.cells);
         let Some(bounded) = own.bounded(rounds) else {
             return rounds.iter().any(|round| own.of(round).is_some()).then(|| ranged(&own, rounds));
         };
@@ -139,7 +140,7 @@ impl<'a> Fault<'a> {
         };
         let Some(entry) = self.figure(quantity) else { return number(none) };
         let (own, all) = (quantity.at(Part::Fault(self.place)), self.repeats.len());
-        let known = self.line.rounds.iter().filter_map(|round| own.of(round)).count();
+        let known = self.line.cells.iter().filter_map(|round| own.of(round)).count();
         if known == all { entry } else { entry.followed_by(&format!(" ({none} {}/{all})", all - known)) }
     }
 }
@@ -158,6 +159,7 @@ fn replica(fault: &FaultEffect) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Cell;
     use crate::metrics::MEANWHILE;
     use crate::tables::{figures, latex, markdown};
     use crate::testing::{assert_golden, cell, fault, fault_run};
@@ -169,7 +171,7 @@ mod tests {
         let links =
             FaultEffect { kind: "loss".into(), node: None, unavailable_ns: Some(4_000_000), ..fault() };
         cells.iter_mut().for_each(|cell| cell.faults.extend([missed.clone(), links.clone()]));
-        let layout = layout(&cells).unwrap();
+        let layout = layout(&View::of(&cells)).unwrap();
         assert_golden("faults.md", &markdown::table(&layout));
         assert_golden("faults.txt", &crate::tables::table::render(&layout, None));
     }
@@ -177,10 +179,13 @@ mod tests {
     #[test]
     fn failed_operations_are_in_the_rows_of_their_cell_and_their_fault_even_in_brief_tables() {
         let (mut cells, _) = fault_run();
-        assert_ne!(Layout::of(&cells).headings.last().unwrap(), "failed");
+        assert_ne!(Layout::of(&View::of(&cells)).headings.last().unwrap(), "failed");
         (cells[0].errors, cells[0].unknown, cells[0].faults[0].failed) = (100, 20, 120);
         for extent in [Extent::Whole, Extent::Brief] {
-            for table in [figures::all(&cells, extent).layout, table(&cells, extent).unwrap().layout] {
+            for table in [
+                figures::all(&View::of(&cells), extent).layout,
+                table(&View::of(&cells), extent).unwrap().layout,
+            ] {
                 assert_eq!(
                     (&table.headings.last().unwrap()[..], table.row(0).pop()),
                     ("failed", Some("120"))
@@ -193,7 +198,7 @@ mod tests {
     fn a_system_has_not_recovered_only_if_its_throughput_before_is_known() {
         let recovered = |degraded_ns| {
             let faults = vec![FaultEffect { degraded_ns, recovered_ns: None, ..fault() }, fault()];
-            layout(&[Cell { faults, ..cell() }]).unwrap().rows[0][7].value.clone()
+            layout(&View::of(&[Cell { faults, ..cell() }])).unwrap().rows[0][7].value.clone()
         };
         assert_eq!([recovered(Some(1)), recovered(None)], ["not", ABSENT]);
     }
@@ -201,10 +206,10 @@ mod tests {
     #[test]
     fn throughput_during_faults_has_a_column_only_if_it_was_recorded() {
         let (mut cells, _) = fault_run();
-        assert!(!layout(&cells).unwrap().headings.contains(&MEANWHILE.heading.to_owned()));
+        assert!(!layout(&View::of(&cells)).unwrap().headings.contains(&MEANWHILE.heading.to_owned()));
         cells[0].faults[0].answered = Some(174);
         cells[1].faults[0].answered = Some(348);
-        let layout = layout(&cells).unwrap();
+        let layout = layout(&View::of(&cells)).unwrap();
         assert_eq!(layout.headings.last().map(String::as_str), Some(MEANWHILE.heading));
         // Over the 348 ms that it lasted.
         let entry = layout.rows[0].last().unwrap();
@@ -215,7 +220,7 @@ mod tests {
     fn throughput_during_a_fault_ends_with_the_load() {
         let (at_ns, until_ns) = (Some(1_000_000_000), Some(9_000_000_000));
         let faults = vec![FaultEffect { at_ns, until_ns, answered: Some(3_000), ..fault() }];
-        let layout = layout(&[Cell { faults, measure_ms: 7_000, ..cell() }]).unwrap();
+        let layout = layout(&View::of(&[Cell { faults, measure_ms: 7_000, ..cell() }])).unwrap();
         assert_eq!(layout.rows[0].last().unwrap().value, "500");
     }
 
@@ -224,7 +229,7 @@ mod tests {
         let (mut cells, _) = fault_run();
         cells.iter_mut().for_each(|cell| TRANSFER_LEADER.clone_into(&mut cell.faults[0].kind));
         (cells[0].faults[0].successor, cells[2].faults[0].successor) = (Some(2), Some(1));
-        let layout = layout(&cells).unwrap();
+        let layout = layout(&View::of(&cells)).unwrap();
         assert_eq!(layout.rows[0][4].value, "1→2 1→failed 0→1");
         assert!(layout.caption.starts_with("replica: 0→1 if 0 handed leadership over to 1"));
     }
@@ -239,7 +244,7 @@ mod tests {
             p99_meanwhile_ns: Some(5_000_000),
             ..fault()
         };
-        let table = layout(&[Cell { faults: vec![change], ..cell() }]).unwrap();
+        let table = layout(&View::of(&[Cell { faults: vec![change], ..cell() }])).unwrap();
         assert_eq!((table.row(0)[4], &table.row(0)[8..]), ("1→3", &["900 ms", "2 ms", "5 ms"][..]));
     }
 
@@ -247,7 +252,8 @@ mod tests {
     fn tables_without_ranges_count_the_rounds_without_a_recovery() {
         let cells = [Some(7), None, Some(19)]
             .map(|recovered_ns| Cell { faults: vec![FaultEffect { recovered_ns, ..fault() }], ..cell() });
-        let (whole, brief) = (layout(&cells).unwrap(), table(&cells, Extent::Brief).unwrap().layout);
+        let (whole, brief) =
+            (layout(&View::of(&cells)).unwrap(), table(&View::of(&cells), Extent::Brief).unwrap().layout);
         for text in [markdown::table(&brief), latex::table(&whole)] {
             assert!(text.contains("ns (not 1/3)"), "{text}");
         }
@@ -273,7 +279,7 @@ mod tests {
             };
             Cell { faults: vec![effect], ..cell() }
         };
-        table(&Vec::from_iter(rounds.iter().map(round)), extent).unwrap().layout
+        table(&View::of(&Vec::from_iter(rounds.iter().map(round))), extent).unwrap().layout
     }
 
     #[test]
@@ -307,6 +313,6 @@ mod tests {
 
     #[test]
     fn a_run_without_faults_has_no_table_of_faults() {
-        assert_eq!(layout(&[cell()]), None);
+        assert_eq!(layout(&View::of(&[cell()])), None);
     }
 }

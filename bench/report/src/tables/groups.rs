@@ -2,11 +2,9 @@
 
 use serde::Serialize;
 
-use crate::analysis::{
-    capacity::summarised,
-    ratios::{Compared, Metric},
-    view::Line,
-};
+use crate::View;
+use crate::analysis::quantity::Quantity;
+use crate::analysis::{ratios::Compared, rows::Row};
 use crate::format::{
     groups::{Busiest, GROUPS},
     metrics::{
@@ -52,28 +50,28 @@ pub struct Sweep {
 
 /// The rows of one system that differ only in their numbers of groups, the fewest first.
 struct Series<'a> {
-    cells: &'a [Cell],
+    view: &'a View<'a>,
     name: String,
     figure: Figure,
-    lines: Vec<Line<'a>>,
+    lines: Vec<Row<'a>>,
 }
 
 /// The rows that are compared, with one for each search; none unless one has several groups.
-fn comparable(cells: &[Cell]) -> Vec<Cell> {
-    if cells.iter().all(|cell| cell.groups() == 1) {
+fn comparable(view: &View<'_>) -> Vec<Cell> {
+    if view.cells().all(|cell| cell.groups() == 1) {
         return Vec::new();
     }
-    summarised(cells).into_iter().filter(|cell| cell.is_service() && is_plain(cell)).collect()
+    view.summarised().into_iter().filter(|cell| cell.is_service() && is_plain(cell)).collect()
 }
 
 impl<'a> Series<'a> {
-    fn all(cells: &'a [Cell]) -> Vec<Self> {
+    fn all(view: &'a View<'a>) -> Vec<Self> {
         let mut all: Vec<Self> = Vec::new();
-        for line in Line::all(cells) {
+        for line in view.rows().iter().cloned() {
             let name = line.first.place.without(GROUPS).name(&line.first.load);
             match all.iter_mut().find(|it| it.name == name && it.system() == line.first.system) {
                 Some(series) => series.lines.push(line),
-                None => all.push(Self { cells, name, figure: Figure::of(line.first), lines: vec![line] }),
+                None => all.push(Self { view, name, figure: Figure::of(line.first), lines: vec![line] }),
             }
         }
         all.retain(|series| series.lines.iter().any(|line| line.first.groups() > 1));
@@ -86,33 +84,33 @@ impl<'a> Series<'a> {
         &self.lines[0].first.system
     }
 
-    fn value(&self, line: &Line<'_>) -> Option<f64> {
-        Some(Spread::of(line.cells.iter().filter_map(|cell| self.figure.metric().of(cell)))?.median)
+    fn value(&self, line: &Row<'_>) -> Option<f64> {
+        Some(Spread::of(line.cells.iter().filter_map(|cell| self.figure.metric().comparable(cell)))?.median)
     }
 
     /// The rows that may be compared, with their figures.
-    fn results(&self) -> impl Iterator<Item = (&Line<'a>, f64)> {
+    fn results(&self) -> impl Iterator<Item = (&Row<'a>, f64)> {
         let results = self.lines.iter().filter(|line| line.doubt().is_result());
         results.filter_map(|line| Some((line, self.value(line).filter(|it| *it > 0.0)?)))
     }
 
-    fn compared(&self, line: &Line<'_>, base: &Line<'_>) -> Option<Compared> {
-        Compared::of(self.cells, &line.cells, &base.cells, self.figure.metric())
+    fn compared(&self, line: &Row<'_>, base: &Row<'_>) -> Option<Compared> {
+        self.view.compared(line, base, self.figure.metric())
     }
 
     /// With the fewest groups that have a result; `None` for that row itself, and for a row that is no result.
-    fn against_fewest(&self, line: &Line<'_>) -> Option<Compared> {
+    fn against_fewest(&self, line: &Row<'_>) -> Option<Compared> {
         let mut results = self.results().map(|(line, _)| line);
         let base = results.next()?;
         self.compared(results.find(|it| it.first.cell == line.first.cell)?, base)
     }
 
     /// `None` unless two numbers have results without a fault.
-    fn best(&self) -> Option<&Line<'a>> {
+    fn best(&self) -> Option<&Row<'a>> {
         self.results().nth(1).filter(|(line, _)| line.first.fault_schedule.is_none())?;
-        let sign = if self.figure.metric() == Metric::P50 { -1.0 } else { 1.0 };
+        let sign = if self.figure.metric() == Quantity::P50 { -1.0 } else { 1.0 };
         let (top, _) = self.results().max_by(|a, b| (sign * a.1).total_cmp(&(sign * b.1)))?;
-        let is_beaten = |line: &Line<'_>| {
+        let is_beaten = |line: &Row<'_>| {
             let others = self.results().filter(|(other, _)| other.first.cell != line.first.cell);
             let mut ratios = others.filter_map(|(other, _)| self.compared(other, line));
             ratios.any(|it| match it.interval() {
@@ -169,16 +167,17 @@ impl<'a> Series<'a> {
 }
 
 /// One for each system and cell with results for several numbers of groups.
-pub fn sweeps(cells: &[Cell]) -> Vec<Sweep> {
-    Series::all(&comparable(cells)).iter().filter_map(Series::sweep).collect()
+pub fn sweeps(view: &View<'_>) -> Vec<Sweep> {
+    Series::all(&View::of(&comparable(view))).iter().filter_map(Series::sweep).collect()
 }
 
 /// The best numbers of groups. Each sentence begins with a space.
-pub(super) fn sentences(cells: &[Cell]) -> String {
+pub(super) fn sentences(view: &View<'_>) -> String {
     const DETAILED_MAX: usize = 2;
     const CELLS_MAX: usize = 4;
-    let cells = comparable(cells);
-    let mut all = Series::all(&cells);
+    let summaries = comparable(view);
+    let view = &View::of(&summaries);
+    let mut all = Series::all(view);
     let unranked = match all.iter().filter_map(Series::sweep).map(|it| it.unranked_groups.len()).sum() {
         0 => String::new(),
         1 => " One row is no result, so its number of groups is not ranked.".to_owned(),
@@ -211,22 +210,23 @@ pub(super) fn sentences(cells: &[Cell]) -> String {
 }
 
 /// `None` unless a row has several groups. Only the whole table marks the best numbers, and says how the load is spread.
-pub(crate) fn layout(cells: &[Cell], extent: Extent) -> Option<Layout> {
-    let (cells, is_whole) = (comparable(cells), extent == Extent::Whole);
-    let all = Series::all(&cells);
+pub(crate) fn layout(view: &View<'_>, extent: Extent) -> Option<Layout> {
+    let (summaries, is_whole) = (comparable(view), extent == Extent::Whole);
+    let view = &View::of(&summaries);
+    let all = Series::all(view);
     let first = all.first()?;
     let rows =
         Vec::from_iter(all.iter().flat_map(|series| series.lines.iter().map(move |line| (series, line))));
     let is_mixed = all.iter().any(|it| it.figure != first.figure);
-    let groups = |(series, line): &(&Series<'_>, &Line<'_>)| {
+    let groups = |(series, line): &(&Series<'_>, &Row<'_>)| {
         let is_best = is_whole && series.best().is_some_and(|best| best.first.cell == line.first.cell);
         number(format!("{}{}", if is_best { "best: " } else { "" }, line.first.groups()))
     };
-    let figure = |(series, line): &(&Series<'_>, &Line<'_>)| {
+    let figure = |(series, line): &(&Series<'_>, &Row<'_>)| {
         let entry = line.marked(number(or_absent(series.value(line), series.figure.form())));
         if is_mixed { entry.above(series.figure.words().to_owned()) } else { entry }
     };
-    let against_fewest = |(series, line): &(&Series<'_>, &Line<'_>)| match series.against_fewest(line) {
+    let against_fewest = |(series, line): &(&Series<'_>, &Row<'_>)| match series.against_fewest(line) {
         Some(it) => number(or_absent(it.value(), ratio)).above(it.interval().map(ends).unwrap_or_default()),
         None => number(ABSENT),
     };
@@ -260,12 +260,12 @@ pub(crate) fn layout(cells: &[Cell], extent: Extent) -> Option<Layout> {
     if rows.iter().any(|(_, line)| !leaders(line).value.is_empty()) {
         caption += ". groups led: by replica 0, replica 1 and so on, in each round";
     }
-    Some(table.layout(caption + "." + legend(&cells)))
+    Some(table.layout(caption + "." + legend(view.cells())))
 }
 
 /// That of the model, or else the measured part that is saturated.
-fn bottleneck(line: &Line<'_>) -> String {
-    if let Some(prediction) = &line.rounds[0].cell.prediction {
+fn bottleneck(line: &Row<'_>) -> String {
+    if let Some(prediction) = &line.cells[0].prediction {
         return prediction.bottleneck.as_ref().map_or(ABSENT, |it| &it.sentence).to_owned();
     }
     if line.cells.iter().any(|cell| cell.reasons.contains(&Reason::GeneratorBound)) {
@@ -295,11 +295,11 @@ fn saturated(Busiest { machine, process, link, journal, .. }: Busiest) -> String
 }
 
 /// How many groups each replica leads: `0+3+1`. Rounds that end alike stand once.
-fn leaders(line: &Line<'_>) -> Entry {
+fn leaders(line: &Row<'_>) -> Entry {
     let mut ends: Vec<String> = Vec::new();
-    for round in line.rounds.iter().filter(|it| !it.cell.group_leaders.is_empty()) {
-        let leaders = || round.cell.group_leaders.iter().flatten().map(|it| u32::from(*it));
-        let replicas = leaders().map(|it| it + 1).fold(round.cell.replicas, u32::max);
+    for round in line.cells.iter().filter(|it| !it.group_leaders.is_empty()) {
+        let leaders = || round.group_leaders.iter().flatten().map(|it| u32::from(*it));
+        let replicas = leaders().map(|it| it + 1).fold(round.replicas, u32::max);
         let led = (0..replicas).map(|replica| leaders().filter(|it| *it == replica).count().to_string());
         ends.push(Vec::from_iter(led).join("+"));
     }
@@ -332,7 +332,7 @@ mod tests {
     }
 
     fn best(cells: &[Cell]) -> Vec<u32> {
-        sweeps(cells).iter().map(|it| it.best_groups).collect()
+        sweeps(&View::of(cells)).iter().map(|it| it.best_groups).collect()
     }
 
     #[test]
@@ -344,7 +344,7 @@ mod tests {
         ]
         .concat();
         assert_eq!(best(&cells), [4]);
-        let said = sentences(&cells);
+        let said = sentences(&View::of(&cells));
         assert!(
             said.starts_with(
                 " The best number of groups for raft is 4: a throughput of 200, 2.00 times that with 1 (95% CI"
@@ -352,10 +352,10 @@ mod tests {
             "{said}"
         );
         assert!(said.contains("0.040 syncs instead of 0.010"), "{said}");
-        let table = layout(&cells, Extent::Whole).unwrap();
+        let table = layout(&View::of(&cells), Extent::Whole).unwrap();
         assert_eq!([0, 1, 2].map(|row| table.row(row)[1]), ["1", "best: 4", "16"]);
         assert!(table.caption.contains("no order between groups"));
-        let brief = layout(&cells, Extent::Book).unwrap();
+        let brief = layout(&View::of(&cells), Extent::Book).unwrap();
         assert_eq!((brief.row(1)[1], brief.row(1)[3]), ("4", table.row(1)[3]));
     }
 
@@ -371,7 +371,7 @@ mod tests {
             [rounds("raft", 1, &[100.0]), rounds("raft", 2, &[150.0]), rounds("raft", 4, &[900.0])].concat();
         cells[2].verdict = Verdict::Violated;
         assert_eq!(best(&cells), [2]);
-        let said = sentences(&cells);
+        let said = sentences(&View::of(&cells));
         assert!(said.contains("which ranks nothing") && said.contains("One row is no result"), "{said}");
         assert_eq!(best(&cells[1..]), [0; 0], "one result is no sweep");
     }
@@ -381,7 +381,7 @@ mod tests {
         let of = |(system, per_s)| [rounds(system, 1, &[100.0]), rounds(system, 2, &[per_s])].concat();
         let cells = [("raft", 200.0), ("abd", 50.0), ("pbft", 150.0)].map(of).concat();
         let said = " The best number of groups is 1 for abd, 2 for pbft, 2 for raft. Without intervals, this ranks nothing.";
-        assert_eq!(sentences(&cells), said);
+        assert_eq!(sentences(&View::of(&cells)), said);
     }
 
     #[test]
@@ -391,7 +391,7 @@ mod tests {
             in_groups(groups, searched(per_s, p99_ms).named(name))
         };
         let cells = [(1, 1e3, 1), (1, 2e3, 90), (2, 2e3, 5), (2, 4e3, 90)].map(at);
-        let [sweep] = &sweeps(&cells)[..] else { panic!("{:?}", sweeps(&cells)) };
+        let [sweep] = &sweeps(&View::of(&cells))[..] else { panic!("{:?}", sweeps(&View::of(&cells))) };
         assert_eq!(
             (sweep.figure, sweep.best_groups, sweep.value, sweep.ratio),
             (Figure::CapacityPerS, 2, 2e3, 2.0)
@@ -401,7 +401,9 @@ mod tests {
     #[test]
     fn rows_of_one_group_have_no_table() {
         let cells = rounds("raft", 1, &[100.0]);
-        assert!(layout(&cells, Extent::Whole).is_none() && sentences(&cells).is_empty());
+        assert!(
+            layout(&View::of(&cells), Extent::Whole).is_none() && sentences(&View::of(&cells)).is_empty()
+        );
     }
 
     #[test]
@@ -409,7 +411,7 @@ mod tests {
         let mut cells = rounds("raft", 4, &[100.0]);
         let group_leaders = vec![Some(1), Some(1), None, Some(1)];
         cells[0].group_leaders = group_leaders;
-        assert_eq!(layout(&cells, Extent::Whole).unwrap().row(0).last(), Some(&"0+3+0"));
+        assert_eq!(layout(&View::of(&cells), Extent::Whole).unwrap().row(0).last(), Some(&"0+3+0"));
     }
 
     #[test]

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::Cell;
-use crate::analysis::{doubt::Doubt, parameters::shared_parameters, view::Line};
+use crate::View;
+use crate::analysis::objective::Objective;
+use crate::analysis::{doubt::Doubt, parameters::shared_parameters, rows::Row};
 use crate::format::{latencies::Latencies, metrics::*};
 use crate::tables::{
     builder::{Extent, Table, legend},
@@ -12,21 +14,21 @@ use crate::tables::{
 };
 
 /// The table; `None` without fixed loads. Studies of gossip and clocks have their own figures instead.
-pub(crate) fn layout(cells: &[Cell], histograms: &Latencies) -> Option<Layout> {
-    let all = Line::fixed(cells);
+pub(crate) fn layout(view: &View<'_>, histograms: &Latencies) -> Option<Layout> {
+    let all = view.fixed();
     let first = all.first()?.first;
-    let cells = || all.iter().flat_map(|it| it.cells.iter().copied());
-    if cells().any(|cell| !cell.is_service()) {
-        return Some(figures::all(&Vec::from_iter(cells().cloned()), Extent::Brief).layout);
+    let rounds = || all.iter().flat_map(|it| it.cells.iter().copied());
+    if rounds().any(|cell| !cell.is_service()) {
+        return Some(figures::all(&view.only(|cell| Objective::of(cell).is_none()), Extent::Brief).layout);
     }
-    let has_cells = cells().any(|cell| cell.place.cell != first.place.cell);
+    let has_cells = rounds().any(|cell| cell.place.cell != first.place.cell);
     let mut table = Table::of(&all).column(CELL, |it| word(&it.first.place.cell)).only_if(has_cells);
-    for key in varied(cells()).iter().filter(|key| *key != LOAD.id) {
+    for key in varied(rounds()).iter().filter(|key| *key != LOAD.id) {
         table = table.titled(key, |it| word(it.first.place.varied.get(key).map_or("", |it| it)));
     }
     table = table
         .column(LOAD, |it| word(&it.first.load))
-        .only_if(cells().any(|cell| cell.load != first.load))
+        .only_if(rounds().any(|cell| cell.load != first.load))
         .column(SYSTEM, |it| word(&it.first.system).marked(Doubt::beside_verdict(it.validity)))
         .column(VERDICT, |it| word(it.verdict.name()));
     let is_mixed = all.iter().any(|it| it.value(READ_P50).and(it.value(WRITE_P50)).is_some());
@@ -41,11 +43,11 @@ pub(crate) fn layout(cells: &[Cell], histograms: &Latencies) -> Option<Layout> {
         .column(CPU, |it| it.ranged(CPU))
         .if_known()
         .column(BUSIEST_CPU, |it| it.ranged(BUSIEST_CPU))
-        .only_if(cells().any(Cell::rotates_leader));
-    Some(table.failures(|it| it.failed()).layout(caption(&all) + legend(cells())))
+        .only_if(rounds().any(Cell::rotates_leader));
+    Some(table.failures(|it| it.failed()).layout(caption(all) + legend(rounds())))
 }
 
-fn caption(all: &[Line<'_>]) -> String {
+fn caption(all: &[Row<'_>]) -> String {
     let firsts = || all.iter().map(|it| it.first);
     let shared = |of: fn(&Cell) -> String, cells: Vec<&Cell>| {
         Some(BTreeSet::from_iter(cells.into_iter().map(of))).filter(|values| values.len() == 1)?.pop_first()

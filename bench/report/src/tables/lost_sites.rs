@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::Cell;
+use crate::View;
 use crate::analysis::{
     quantity::{Part, Quantity, Section},
     sites::Sited,
@@ -34,7 +34,7 @@ struct Everywhere<'a>(Vec<Loss<'a>>);
 fn losses<'a>(all: &'a [Sited<'a>]) -> Vec<Everywhere<'a>> {
     let everywhere = |row: &'a Sited<'a>, place| {
         let at_sites = row.sites().iter().enumerate().map(|(at, own)| {
-            let rounds = row.row.rounds.iter().filter_map(|it| it.cell.by_site.get(at)?.losses.get(place));
+            let rounds = row.row.cells.iter().filter_map(|it| it.by_site.get(at)?.losses.get(place));
             Loss { row, site: &own.site, place, rounds: rounds.collect() }
         });
         Everywhere(at_sites.filter(|loss| loss.rounds.first().is_some_and(|it| !it.is_lost)).collect())
@@ -45,13 +45,13 @@ fn losses<'a>(all: &'a [Sited<'a>]) -> Vec<Everywhere<'a>> {
 }
 
 /// A row for each loss and each remaining site.
-pub(super) fn by_site(all: &[Sited<'_>], cells: &[Cell]) -> Layout {
+pub(super) fn by_site(all: &[Sited<'_>], view: &View<'_>) -> Layout {
     let lines = Vec::from_iter(losses(all).into_iter().flat_map(|it| it.0));
     names(&lines, |loss| loss, true)
         .column(LEADER_AFTER, Loss::leaders)
         .if_known()
         .column(CLIENT_SITE, |loss| word(loss.site))
-        .figures(Quantity::columns(Section::Losses, cells), Loss::entry)
+        .figures(view.columns(Section::Losses), Loss::entry)
         .column(BY_LEADER, |loss| number(chance(std::slice::from_ref(loss)).unwrap_or(ABSENT.to_owned())))
         .if_known()
         .layout(
@@ -75,8 +75,8 @@ pub(crate) fn worst(all: &[Sited<'_>]) -> Option<Layout> {
 }
 
 /// The system that suffers least from its worst loss, and the widest range that chance has. Each sentence begins with a space.
-pub(super) fn sentences(cells: &[Cell]) -> String {
-    let mut all = Sited::all(cells);
+pub(super) fn sentences(view: &View<'_>) -> String {
+    let mut all = Sited::all(view);
     keep_comparable(&mut all, |it| Some(it.row.first));
     let lost = |losses: &[Everywhere<'_>]| {
         BTreeSet::from_iter(losses.iter().map(|it| it.0[0].lost_site().to_owned()))
@@ -169,7 +169,7 @@ impl Loss<'_> {
     fn entry(&self, figure: &Quantity) -> Entry {
         let row = &self.row.row;
         match if figure.metric() == P50_AFTER { self.outages() } else { 0 } {
-            0 => bare(&figure.at(Part::Loss(self.site.to_owned(), self.place)), &row.rounds),
+            0 => bare(&figure.at(Part::Loss(self.site.to_owned(), self.place)), &row.cells),
             outages if outages == row.repeats => number("outage"),
             outages => number(format!("outage in {outages} of {}", row.repeats)),
         }
@@ -179,6 +179,7 @@ impl Loss<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Cell;
     use crate::internal::AtSite;
     use crate::testing::{assert_has, cell_of};
     use crate::{Quantiles, tables::sites};
@@ -216,7 +217,7 @@ mod tests {
             losing("epaxos", "a", [None, Some(1), Some(1)]),
         ];
         assert_has(
-            &sentences(&cells),
+            &sentences(&View::of(&cells)),
             &[
                 "lowest for raft: 150 ms in c without a.",
                 "without a, the distances give the worst site of raft a p50 of 200",
@@ -224,8 +225,8 @@ mod tests {
         );
         let mut fatal = cells[..2].to_vec();
         fatal[0].validity = crate::Validity::Invalid;
-        assert!(!sentences(&fatal).contains("After a loss"), "{}", sentences(&fatal));
-        let all = Sited::all(&cells);
+        assert!(!sentences(&View::of(&fatal)).contains("After a loss"), "{}", sentences(&View::of(&fatal)));
+        let all = Sited::all(&View::of(&cells));
         let column =
             |layout: Layout, at: usize| Vec::from_iter(layout.rows.iter().map(|row| row[at].value.clone()));
         assert_eq!(column(worst(&all).unwrap(), 4)[..2], ["10 ms", "outage"]);

@@ -158,6 +158,7 @@ fn push(pieces: &mut [Piece], line: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::View;
     use crate::testing::{assert_golden, sample_run};
 
     const FILE: &str = "# Title\n<!-- qlab:begin a b -->\nold\n<!-- qlab:end a b -->\nmiddle\n\
@@ -165,7 +166,7 @@ mod tests {
 
     #[test]
     fn the_markdown_table_matches_its_golden_file() {
-        let table = table(&Layout::of(&sample_run()));
+        let table = table(&Layout::of(&View::of(&sample_run())));
         assert_golden("table.md", &table);
     }
 

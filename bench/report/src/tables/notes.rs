@@ -2,15 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Cell, Reason, analysis::causes, format::turn::Noise, tables::table::wrapped};
+use crate::View;
+use crate::{Reason, analysis::causes, format::turn::Noise, tables::table::wrapped};
 
 /// The reasons for doubt, and then the causes of long tails, in fewer lines than `rows`. The reasons are named in any case.
-pub(crate) fn notes(cells: &[Cell], rows: usize, width: Option<u16>) -> String {
+pub(crate) fn notes(view: &View<'_>, rows: usize, width: Option<u16>) -> String {
     let mut doubted: BTreeMap<Reason, BTreeSet<&str>> = BTreeMap::new();
-    for cell in cells {
+    for cell in view.cells() {
         cell.reasons.iter().for_each(|reason| _ = doubted.entry(*reason).or_default().insert(&cell.system));
     }
-    let all = BTreeSet::from_iter(cells.iter().map(|cell| &cell.system[..]));
+    let all = BTreeSet::from_iter(view.cells().map(|cell| &cell.system[..]));
     let named = |(reason, systems): (&Reason, &BTreeSet<&str>)| match *systems == all {
         true => reason.name().to_owned(),
         false => format!("{} ({})", reason.name(), Vec::from_iter(systems.iter().copied()).join(", ")),
@@ -27,7 +28,7 @@ pub(crate) fn notes(cells: &[Cell], rows: usize, width: Option<u16>) -> String {
             width,
         )
     });
-    for sentence in causes::sentences(cells).lines() {
+    for sentence in causes::sentences(view).lines() {
         let longer = text.clone() + &paragraph(sentence, width);
         // The answer has the causes of a single row.
         if fits(&longer) && rows > 1 {
@@ -38,8 +39,8 @@ pub(crate) fn notes(cells: &[Cell], rows: usize, width: Option<u16>) -> String {
 }
 
 /// The disturbed cycles in a sentence; `None` if there are none.
-pub(crate) fn disturbances(cells: &[Cell]) -> Option<String> {
-    let cycles = BTreeMap::from_iter(cells.iter().flat_map(|cell| &cell.turns).map(|it| (it.cycle, it)));
+pub(crate) fn disturbances(view: &View<'_>) -> Option<String> {
+    let cycles = BTreeMap::from_iter(view.cells().flat_map(|cell| &cell.turns).map(|it| (it.cycle, it)));
     let counts = Noise::ALL
         .map(|(noise, words)| (cycles.values().filter(|it| it.noise == Some(noise)).count(), words));
     let causes = Vec::from_iter(

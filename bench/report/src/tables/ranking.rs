@@ -7,7 +7,7 @@ use crate::tables::ratio_table::ends;
 /// What the interval of a ratio allows to say, as the end of a sentence.
 pub(super) fn certainty(compared: &Compared) -> String {
     let Some(interval) = compared.interval().map(ends) else {
-        let why = if compared.ratio.pairs == 1 { "in a single round" } else { "without an interval" };
+        let why = if compared.pairs == 1 { "in a single round" } else { "without an interval" };
         return format!(", {why}, which ranks nothing");
     };
     let luck = if compared.basis == Some(Basis::Cycles) {

@@ -2,10 +2,12 @@
 
 use serde::Serialize;
 
-use crate::Cell;
-use crate::analysis::capacity::{Capacity, capacities};
-use crate::analysis::ratios::{Basis, Compared, Metric};
-use crate::tables::{ratio_table, side_by_side};
+use crate::View;
+use crate::analysis::capacity::Capacity;
+use crate::analysis::quantity::Quantity;
+use crate::analysis::ratios::{Basis, Compared};
+use crate::analysis::view::pairs;
+use crate::tables::side_by_side;
 
 /// Fewest rounds whose intervals may end a run.
 const DECIDING_ROUNDS_MIN: u32 = 3;
@@ -30,47 +32,48 @@ pub struct ListedRatio {
 }
 
 /// The ratios that any table of these rows has, and those between the cells of each system.
-pub fn ratios(cells: &[Cell]) -> Vec<ListedRatio> {
+pub fn ratios(view: &View<'_>) -> Vec<ListedRatio> {
     let listed = |it: Compared| {
-        let (ratio, interval, [side, base]) = (it.value()?, it.interval(), it.rows);
+        let (ratio, interval, usable, [side, base]) = (it.value()?, it.interval(), it.is_usable(), it.rows);
         Some(ListedRatio {
             cell: side.cell,
             system: side.system,
             base_cell: base.cell,
             base_system: base.system,
-            figure: it.metric.quantity().id(),
+            figure: it.metric.id(),
             ratio,
             low: interval.map(|it| it.0),
             high: interval.map(|it| it.1),
             interval_from: it.basis,
-            rounds: it.ratio.pairs,
+            rounds: it.pairs,
             cycles: it.cycles,
-            usable: it.ratio.usable,
+            usable,
         })
     };
-    all(cells).into_iter().filter_map(listed).collect()
+    all(view).into_iter().filter_map(listed).collect()
 }
 
-fn all(cells: &[Cell]) -> Vec<Compared> {
-    let rows = ratio_table::all(cells, |_| true).into_iter().flat_map(|table| table.rows);
+fn all(view: &View<'_>) -> Vec<Compared> {
+    let rows = pairs::all(view, |_| true).into_iter().flat_map(|table| table.rows);
     let mut all = Vec::from_iter(rows.flat_map(|row| row.ratios));
-    for ratio in side_by_side::ratios(cells) {
+    for ratio in side_by_side::ratios(view) {
         if !all.iter().any(|it| it.rows == ratio.rows && it.metric == ratio.metric) {
             all.push(ratio);
         }
     }
-    all.retain(|it| it.ratio.pairs > 0);
+    all.retain(|it| it.pairs > 0);
     all
 }
 
 /// How far the widest interval reaches from its ratio, as a share: of the throughputs of closed loops, and the p50 of open ones. `None` if
 /// one has a single round or no interval. Without such a ratio, it is that of the capacities.
-pub fn reach(cells: &[Cell]) -> Option<f64> {
-    let mut awaited = all(cells);
-    awaited.retain(|it| matches!(it.metric, Metric::Throughput | Metric::P50));
+pub fn reach(view: &View<'_>) -> Option<f64> {
+    let mut awaited = all(view);
+    awaited.retain(|it| [Quantity::THROUGHPUT, Quantity::P50].contains(&it.metric));
     if awaited.is_empty() {
         let reach = |it: &Capacity<'_>| it.estimate().map(|it| (it.interval.end() - it.value).exp_m1());
-        return capacities(cells)
+        return view
+            .capacities()
             .iter()
             .map(reach)
             .collect::<Option<Vec<f64>>>()?
@@ -78,17 +81,16 @@ pub fn reach(cells: &[Cell]) -> Option<f64> {
             .reduce(f64::max);
     }
     let reach = |it: Compared| {
-        let (value, (low, high)) = (it.value()?, it.interval().filter(|_| it.ratio.pairs > 1)?);
+        let (value, (low, high)) = (it.value()?, it.interval().filter(|_| it.pairs > 1)?);
         Some((high / value - 1.0).max(1.0 - low / value))
     };
     awaited.into_iter().map(reach).collect::<Option<Vec<f64>>>()?.into_iter().reduce(f64::max)
 }
 
 /// Whether a run may end after these rounds: its [`reach`] is within `precision`, and already was two rounds ago. It needs five rounds.
-pub fn is_precise(cells: &[Cell], precision: f64) -> bool {
-    may_stop(cells.iter().map(|it| it.round).max().unwrap_or(0), |rounds| {
-        reach(&Vec::from_iter(cells.iter().filter(|it| it.round <= rounds).cloned()))
-            .is_some_and(|it| it <= precision)
+pub fn is_precise(view: &View<'_>, precision: f64) -> bool {
+    may_stop(view.cells().map(|it| it.round).max().unwrap_or(0), |rounds| {
+        reach(&view.only(|it| it.round <= rounds)).is_some_and(|it| it <= precision)
     })
 }
 

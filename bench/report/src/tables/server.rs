@@ -1,12 +1,8 @@
 //! What the members of a product reported about themselves, as a table.
 
 use crate::Cell;
-use crate::analysis::{
-    capacity::{Capacity, capacities},
-    objective::Objective,
-    quantity::{Quantity, Section},
-    view::Line,
-};
+use crate::View;
+use crate::analysis::{capacity::Capacity, objective::Objective, quantity::Section, rows::Row};
 use crate::format::{
     metrics::{CELL, COMMIT_P99, OPERATIONS, SERVER_CORES, SYNC_P99, SYNCING_SHARE},
     numbers::nanoseconds,
@@ -23,29 +19,30 @@ const COMMIT_P99_NS_MAX: f64 = 25e6;
 const SYNCING_SHARE_HIGH: f64 = 0.7;
 
 /// The table, with a sentence on the row with the highest load; `None` if no row has such figures.
-pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
-    Some(examine(cells)?.0)
+pub(crate) fn layout(view: &View<'_>) -> Option<Layout> {
+    Some(examine(view)?.0)
 }
 
 /// That sentence alone.
-pub(super) fn sentence(cells: &[Cell]) -> Option<String> {
-    Some(examine(cells)?.1)
+pub(super) fn sentence(view: &View<'_>) -> Option<String> {
+    Some(examine(view)?.1)
 }
 
 /// The measurements of one rate of a search are one row, and the sentence is on the first rate beyond the capacity.
-fn examine(cells: &[Cell]) -> Option<(Layout, String)> {
+fn examine(view: &View<'_>) -> Option<(Layout, String)> {
     let first_failed = |it: &Capacity<'_>| it.first_failed()?.offered_per_s;
     let limit_per_s =
-        capacities(cells).iter().filter_map(first_failed).reduce(f64::max).unwrap_or(f64::INFINITY);
-    let with_figures = cells.iter().filter(|cell| cell.server.is_some());
+        view.capacities().iter().filter_map(first_failed).reduce(f64::max).unwrap_or(f64::INFINITY);
+    let with_figures = view.cells().filter(|cell| cell.server.is_some());
     let by_rate = |cell: &Cell| match Objective::of(cell) {
         Some(_) if cell.fault_schedule.is_some() => None,
         Some(_) => Some(Cell { cell: format!("{}/{}", cell.series()?, cell.load), ..cell.clone() }),
         None => Some(cell.clone()),
     };
-    let cells: Vec<Cell> = with_figures.filter_map(by_rate).collect();
-    let rows = Line::all(&cells);
-    let load = |row: &&Line<'_>| row.first.offered_per_s.or(row.first.throughput_per_s).unwrap_or(0.0);
+    let named: Vec<Cell> = with_figures.filter_map(by_rate).collect();
+    let view = &View::of(&named);
+    let rows = view.rows();
+    let load = |row: &&Row<'_>| row.first.offered_per_s.or(row.first.throughput_per_s).unwrap_or(0.0);
     let highest = rows
         .iter()
         .filter(|row| load(row) <= limit_per_s)
@@ -54,21 +51,21 @@ fn examine(cells: &[Cell]) -> Option<(Layout, String)> {
     let table = Table::of(&rows)
         .column(CELL, |it| it.marked(word(&it.first.cell)))
         .column(OPERATIONS, |it| it.bare(OPERATIONS))
-        .figures(Quantity::columns(Section::Server, &cells), |it, figure| bare(figure, &it.rounds));
-    let (system, reading, marks) = (&highest.first.system, reading(highest), legend(&cells));
+        .figures(view.columns(Section::Server), |it, figure| bare(figure, &it.cells));
+    let (system, reading, marks) = (&highest.first.system, reading(highest), legend(view.cells()));
     let caption = format!("From the /metrics of {system}, the highest of any member. {reading}{marks}");
     Some((table.layout(caption), format!("From the /metrics of {system}: {reading}")))
 }
 
 /// What the figures of a row say about the limit of its cluster.
-fn reading(row: &Line<'_>) -> String {
+fn reading(row: &Row<'_>) -> String {
     let disk = of_disk(row);
     let cores = row.value(SERVER_CORES).map(|cores| format!("; the busiest member uses {cores:.2} cores"));
     format!("With {}{}, {disk}{}.", row.first.load, row.doubt().remark(), cores.unwrap_or_default())
 }
 
 /// The disk has room only if both percentiles are known to keep their limits.
-fn of_disk(row: &Line<'_>) -> String {
+fn of_disk(row: &Row<'_>) -> String {
     const ASKED: &str = "slower than etcd asks for, which is a p99 of 10 ms for syncs and 25 ms for commits";
     let bounds = [
         ("syncs", row.value(SYNC_P99), SYNC_P99_NS_MAX),
@@ -115,7 +112,7 @@ mod tests {
                 [sync_p99_ms, commit_p99_ms, syncing_ms, 1500].map(|ms| Some(ms * 1_000_000));
             let server = Some(Server { sync_p99_ns, commit_p99_ns, syncing_ns, cpu_ns, ..Server::default() });
             cell.server = server;
-            layout(&[cell, cell_of("raft", 1, 900.0)]).unwrap().caption
+            layout(&View::of(&[cell, cell_of("raft", 1, 900.0)])).unwrap().caption
         };
         assert!(
             caption(8, 16, 200)
@@ -131,7 +128,7 @@ mod tests {
         ] {
             assert!(said.contains(part) && !said.contains("has room"), "{said}");
         }
-        assert_eq!(layout(&[cell_of("raft", 1, 900.0)]), None);
+        assert_eq!(layout(&View::of(&[cell_of("raft", 1, 900.0)])), None);
     }
 
     #[test]
@@ -143,7 +140,7 @@ mod tests {
             cell.server = server;
             cell
         });
-        let row = layout(&cells).unwrap().rows.remove(0);
+        let row = layout(&View::of(&cells)).unwrap().rows.remove(0);
         assert_eq!([&row[2].value, &row[3].value], ["50 %", "0.50"]);
     }
 
@@ -153,7 +150,7 @@ mod tests {
         for cell in &mut cells {
             cell.server = Some(Server { cpu_ns: Some(1), ..Server::default() });
         }
-        let caption = layout(&cells).unwrap().caption;
+        let caption = layout(&View::of(&cells)).unwrap().caption;
         assert!(caption.contains(&format!("With {}", cells[1].load)), "{caption}");
     }
 }

@@ -1,6 +1,6 @@
 //! The tables and sentences of rows whose clients have sites.
 
-use crate::Cell;
+use crate::View;
 use crate::analysis::{
     quantity::{Part, Quantity, Section},
     sites::{Sited, best, by_system},
@@ -16,9 +16,9 @@ use crate::tables::{
 };
 
 /// The latencies at each site, the effects of lost sites, and the means. With `is_brief`, the first has only the best sites of each leader.
-pub(crate) fn layouts(cells: &[Cell], is_brief: bool) -> [Option<Layout>; 3] {
-    let all = Sited::all(cells);
-    [latencies(&all, cells, is_brief), lost_sites::by_site(&all, cells), means(&all)]
+pub(crate) fn layouts(view: &View<'_>, is_brief: bool) -> [Option<Layout>; 3] {
+    let all = Sited::all(view);
+    [latencies(&all, view, is_brief), lost_sites::by_site(&all, view), means(&all)]
         .map(|it| (!it.rows.is_empty()).then_some(it))
 }
 
@@ -49,7 +49,7 @@ fn milliseconds(ns: f64) -> String {
     format!("{:.*}", usize::from(ns < 9.95e6), ns / 1e6)
 }
 
-fn latencies(all: &[Sited<'_>], cells: &[Cell], is_brief: bool) -> Layout {
+fn latencies(all: &[Sited<'_>], view: &View<'_>, is_brief: bool) -> Layout {
     let shown = if is_brief { with_best_leaders(all) } else { all.iter().collect() };
     let lines = Vec::from_iter(shown.iter().flat_map(|row| row.sites().iter().map(|at| (*row, &at.site))));
     let mut caption =
@@ -62,8 +62,8 @@ fn latencies(all: &[Sited<'_>], cells: &[Cell], is_brief: bool) -> Layout {
     }
     names(&lines)
         .column(CLIENT_SITE, |(_, site)| word(*site))
-        .figures(Quantity::columns(Section::Sites, cells), |(it, site), figure| {
-            bare(&figure.at(Part::Site((*site).clone())), &it.row.rounds)
+        .figures(view.columns(Section::Sites), |(it, site), figure| {
+            bare(&figure.at(Part::Site((*site).clone())), &it.row.cells)
         })
         .layout(caption)
 }
@@ -74,7 +74,7 @@ pub(crate) fn means(all: &[Sited<'_>]) -> Layout {
         .column(SITES_MEAN, |(it, _)| it.row.bare(SITES_MEAN))
         .column(WORST_SITE, |(_, site)| word(*site))
         .figures([WORST_MEAN, WORST_P99].map(Quantity::of_metric), |(it, _), figure| {
-            bare(figure, &it.row.rounds)
+            bare(figure, &it.row.cells)
         })
         .layout("Reads and writes together. The worst site has the highest mean".to_owned())
 }
@@ -103,7 +103,7 @@ pub(super) fn best_rows(rows: &[Sited<'_>]) -> Option<String> {
 }
 
 /// A sentence for each system that was measured with its leader at several sites. Each begins with a space.
-pub(super) fn best_leaders(cells: &[Cell]) -> String {
+pub(super) fn best_leaders(view: &View<'_>) -> String {
     let sentence = |rows: &[Sited<'_>]| {
         let [for_mean, for_worst] = best(rows).filter(|_| rows.len() > 1)?;
         let (mean, worst) = figures(for_mean, for_worst);
@@ -114,7 +114,7 @@ pub(super) fn best_leaders(cells: &[Cell]) -> String {
             for_worst.leader()?
         ))
     };
-    by_system(&Sited::all(cells)).filter_map(sentence).collect()
+    by_system(&Sited::all(view)).filter_map(sentence).collect()
 }
 
 fn figures(for_mean: &Sited<'_>, for_worst: &Sited<'_>) -> (String, String) {
@@ -129,6 +129,7 @@ fn figures(for_mean: &Sited<'_>, for_worst: &Sited<'_>) -> (String, String) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Cell;
 
     use crate::internal::AtSite;
     use crate::testing::{assert_has, cell_of};
@@ -153,10 +154,11 @@ mod tests {
         let invalid = Cell { validity: Validity::Invalid, ..led_from("d", [1, 1]) };
         let cells =
             [led_from("a", [100, 300]), led_from("b", [300, 100]), led_from("c", [180, 190]), invalid];
-        let said = best_leaders(&cells);
+        let said = best_leaders(&View::of(&cells));
         assert_has(&said, &["at a for the mean (120 ms", "at c for the worst site (190 ms in b"]);
-        let lines = |is_brief| layouts(&cells, is_brief).map(|it| it.map_or(0, |it| it.rows.len()));
+        let lines =
+            |is_brief| layouts(&View::of(&cells), is_brief).map(|it| it.map_or(0, |it| it.rows.len()));
         assert_eq!([lines(true), lines(false)], [[4, 0, 4], [8, 0, 4]]);
-        assert_eq!(side_by_side(&Sited::all(&cells)).unwrap().rows.len(), 2);
+        assert_eq!(side_by_side(&Sited::all(&View::of(&cells))).unwrap().rows.len(), 2);
     }
 }

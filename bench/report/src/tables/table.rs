@@ -194,17 +194,18 @@ pub fn wrapped(text: &str, width: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::View;
     use crate::testing::{assert_golden, fault_run, sample_run};
 
     #[test]
     fn the_table_matches_its_golden_file() {
-        let table = render(&Layout::of(&sample_run()), None);
+        let table = render(&Layout::of(&View::of(&sample_run())), None);
         assert_golden("table.txt", &table);
     }
 
     #[test]
     fn a_table_wider_than_the_terminal_is_transposed() {
-        let table = render(&Layout::of(&sample_run()), Some(80));
+        let table = render(&Layout::of(&View::of(&sample_run())), Some(80));
         assert_golden("table-80.txt", &table);
     }
 
@@ -213,8 +214,8 @@ mod tests {
         let rows = vec![vec![word("WARN"), word("a long text of many words".repeat(9))]];
         let texts =
             Layout { headings: vec!["".into(), "what".into()], rows, caption: "words below ".repeat(15) };
-        let faults = crate::tables::fault_table::layout(&fault_run().0).unwrap();
-        for layout in [Layout::of(&sample_run()), faults, texts] {
+        let faults = crate::tables::fault_table::layout(&View::of(&fault_run().0)).unwrap();
+        for layout in [Layout::of(&View::of(&sample_run())), faults, texts] {
             for width in 40..=200 {
                 let table = render(&layout, Some(width));
                 for entry in layout.rows.iter().flatten() {

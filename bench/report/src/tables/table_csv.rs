@@ -2,48 +2,44 @@
 
 use std::collections::BTreeSet;
 
-use crate::analysis::{
-    capacity::{Capacity, capacities},
-    quantity::{Quantity, Round},
-    view::Line,
-};
+use crate::Verdict;
+use crate::View;
+use crate::analysis::rows::rows;
+use crate::analysis::{capacity::Capacity, quantity::Quantity, rows::Row};
 use crate::format::latencies::{Latencies, Times};
 use crate::format::{metrics::*, origin::Origin, place::SEARCH_PREFIX};
 use crate::tables::joined::varied;
-use crate::{Cell, Verdict};
 
 /// How the file begins.
 pub(crate) const BEGINNING: &str = "cell,system,plan_cell,rounds,";
 
 /// A fixed load, or a search with its measurement at the capacity.
 struct Record<'a> {
-    line: Line<'a>,
+    line: Row<'a>,
     capacity: Option<&'a Capacity<'a>>,
-    searches: Vec<Round<'a>>,
 }
 
 /// The name of a column, and a field.
 type Field = (String, String);
 
 /// The file, with the names and units of `cells.csv`.
-pub(crate) fn write(cells: &[Cell], latencies: &Latencies) -> Vec<u8> {
-    let (found, origin) = (capacities(cells), Origin::of(cells));
-    let fixed =
-        Line::fixed(cells).into_iter().map(|line| Record { line, capacity: None, searches: Vec::new() });
+pub(crate) fn write(view: &View<'_>, latencies: &Latencies) -> Vec<u8> {
+    let (found, origin) = (view.capacities(), &view.origin);
+    let fixed = view.fixed().iter().map(|line| Record { line: line.clone(), capacity: None });
     let searched = found.iter().filter_map(|it| {
-        let line = Line::all(it.passed().or(it.first_failed())).pop()?;
-        Some(Record { line, capacity: Some(it), searches: Round::of_capacity(it) })
+        let line = rows(it.passed().or(it.first_failed())).pop()?;
+        Some(Record { line, capacity: Some(it) })
     });
     let records = Vec::from_iter(fixed.chain(searched));
     let keys = varied(records.iter().map(|it| it.line.first));
     let wholes = BTreeSet::from_iter(Quantity::listed().filter(|it| !it.is_of_counters()));
-    let rounds = records.iter().flat_map(|it| &it.line.rounds);
+    let rounds = records.iter().flat_map(|it| &it.line.cells);
     let each = BTreeSet::from_iter(rounds.flat_map(|round| Quantity::listed().flat_map(|it| it.each(round))));
     let mut quantities = Vec::from_iter(wholes.iter().chain(each.difference(&wholes)));
     quantities.sort_by_key(|it| it.is_added());
     let mut csv = csv::Writer::from_writer(Vec::new());
     for (place, record) in records.iter().enumerate() {
-        let mut fields = record.released(&keys, latencies, &origin);
+        let mut fields = record.released(&keys, latencies, origin);
         let taken = BTreeSet::from_iter(fields.iter().map(|(name, _)| name.clone()));
         let others = quantities.iter().map(|it| record.figure(it));
         fields.extend(others.filter(|(name, _)| !taken.contains(name)));
@@ -66,8 +62,11 @@ fn response_times(quantity: &Quantity) -> Option<Times> {
 
 impl Record<'_> {
     fn figure(&self, quantity: &Quantity) -> Field {
-        let rounds = if quantity.is_of_search() { &self.searches } else { &self.line.rounds };
-        (column(quantity), real(quantity.joined(rounds)))
+        let value = match self.capacity {
+            Some(capacity) if quantity.is_of_search() => quantity.at_capacity(capacity),
+            _ => quantity.joined(&self.line.cells),
+        };
+        (column(quantity), real(value))
     }
 
     /// The columns of release 0.3.0, which keep their places.
@@ -95,7 +94,7 @@ impl Record<'_> {
             ("validity", text(line.validity.name())),
             ("failed", line.failed().to_string()),
         ];
-        let (min, max) = Quantity::of_metric(THROUGHPUT).interval(&line.rounds).unzip();
+        let (min, max) = Quantity::of_metric(THROUGHPUT).interval(&line.cells).unzip();
         let among = |it: &Quantity, times| it.among(&latencies.merged(&line.cells, times)?);
         let merged = |it: Quantity| response_times(&it).map(|times| (it.id(), real(among(&it, times))));
         let value = |key: &String| (format!("varied.{key}"), text(parameters.get(key).map_or("", |it| it)));
@@ -128,7 +127,7 @@ mod tests {
     use crate::{Cell, LatencyRecord};
 
     fn records_of(cells: &[Cell], latencies: &Latencies) -> Vec<BTreeMap<String, String>> {
-        let written = write(cells, latencies);
+        let written = write(&View::of(cells), latencies);
         assert!(written.starts_with(BEGINNING.as_bytes()));
         let mut reader = csv::Reader::from_reader(&written[..]);
         let rows: Vec<BTreeMap<_, _>> = reader.deserialize().map(Result::unwrap).collect();
@@ -154,7 +153,8 @@ mod tests {
         assert_eq!((rows.len(), &rows[1]["capacity_per_s"][..]), (2, "1000"));
         assert_eq!(rows[1]["verdict"], "VIOLATED", "a rate above the capacity counts");
         assert_eq!(ms("median_response_p99_ns"), 2.0);
-        let table = crate::tables::markdown::table(&crate::tables::joined::layout(&cells, &all).unwrap());
+        let table =
+            crate::tables::markdown::table(&crate::tables::joined::layout(&View::of(&cells), &all).unwrap());
         assert_has(&table, &["| p99 | merged p99 |", "| 2 ms<br>1–40 ms | 40.0 ms |"]);
     }
 

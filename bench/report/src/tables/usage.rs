@@ -1,10 +1,11 @@
 //! The table "use": what each replica of a predicted row used, and what limits the row.
 
 use crate::Cell;
+use crate::View;
 use crate::analysis::{
-    capacity::{Capacity, capacities},
-    quantity::{Part, Quantity, Round, Section},
-    view::Line,
+    capacity::Capacity,
+    quantity::{Part, Section, middle_round},
+    rows::Row,
 };
 use crate::format::{
     metrics::{BOTTLENECK, CELL, SYSTEM, USED_BY},
@@ -25,32 +26,32 @@ const CAPTION: &str = "Use in the round with the median throughput, or at the ca
                        bandwidth or its syncs per second. syncing: of the time. link: of the busier direction";
 
 /// A row for each replica; `None` if nothing is predicted.
-pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
-    tables(cells, false).pop()
+pub(crate) fn layout(view: &View<'_>) -> Option<Layout> {
+    tables(view, false).pop()
 }
 
 /// The same for the terminal, where the sentences do not fit beside the shares: a table of each, or none.
-pub(crate) fn narrow(cells: &[Cell]) -> Vec<Layout> {
-    tables(cells, true)
+pub(crate) fn narrow(view: &View<'_>) -> Vec<Layout> {
+    tables(view, true)
 }
 
 /// What limits the predicted rows that are saturated, in a sentence; `None` if no row is.
-pub(super) fn bottleneck(cells: &[Cell]) -> Option<String> {
-    let (lines, capacities) = (Line::fixed(cells), capacities(cells));
-    let mut all = Usage::all(&lines, &capacities);
+pub(super) fn bottleneck(view: &View<'_>) -> Option<String> {
+    let (lines, capacities) = (view.fixed(), view.capacities());
+    let mut all = Usage::all(lines, capacities);
     all.retain(|it| it.is_saturated);
-    let named = all.iter().take(NAMED_MAX).map(|it| format!("{} is {}", it.round.cell.system, it.sentence));
+    let named = all.iter().take(NAMED_MAX).map(|it| format!("{} is {}", it.round.system, it.sentence));
     let more = all.len().checked_sub(NAMED_MAX).filter(|more| *more > 0);
     let parts = Vec::from_iter(named.chain(more.map(|more| format!("--all has {more} more"))));
     (!all.is_empty()).then(|| format!("Bottleneck: {}.", parts.join("; ")))
 }
 
-fn tables(cells: &[Cell], is_narrow: bool) -> Vec<Layout> {
-    if Origin::of(cells) == Origin::Measured {
+fn tables(view: &View<'_>, is_narrow: bool) -> Vec<Layout> {
+    if view.origin == Origin::Measured {
         return Vec::new();
     }
-    let (lines, capacities) = (Line::fixed(cells), capacities(cells));
-    let all = Usage::all(&lines, &capacities);
+    let (lines, capacities) = (view.fixed(), view.capacities());
+    let all = Usage::all(lines, capacities);
     let Some(first) = all.first() else { return Vec::new() };
     let has_cells = all.iter().any(|it| it.cell != first.cell);
     let listed_max = if is_narrow { LISTED_MAX } else { usize::MAX };
@@ -58,14 +59,14 @@ fn tables(cells: &[Cell], is_narrow: bool) -> Vec<Layout> {
     let groups = Vec::from_iter(all.iter().flat_map(|it| {
         (0..)
             .zip(it.groups(listed_max))
-            .map(move |(place, group)| ((place == 0).then_some(it), &it.round, group))
+            .map(move |(place, group)| ((place == 0).then_some(it), it.round, group))
     }));
     let shares = Table::of(&groups)
         .column(CELL, |(first, ..)| word(first.map_or("", |it| it.cell)))
         .only_if(has_cells)
-        .column(SYSTEM, |(first, ..)| word(first.map_or("", |it| &it.round.cell.system)))
+        .column(SYSTEM, |(first, ..)| word(first.map_or("", |it| &it.round.system)))
         .column(USED_BY, |(.., (name, _))| number(name))
-        .figures(Quantity::columns(Section::Usage, cells), |(_, round, (_, ids)), figure| {
+        .figures(view.columns(Section::Usage), |(_, round, (_, ids)), figure| {
             number(range(ids.iter().filter_map(|id| figure.at(Part::Replica(*id)).of(round))))
         })
         .column(BOTTLENECK, |(first, ..)| word(first.map_or("", |it| &it.sentence)))
@@ -73,7 +74,7 @@ fn tables(cells: &[Cell], is_narrow: bool) -> Vec<Layout> {
     let sentences = Table::of(&all)
         .column(CELL, |it| word(it.cell))
         .only_if(has_cells)
-        .column(SYSTEM, |it| word(&it.round.cell.system))
+        .column(SYSTEM, |it| word(&it.round.system))
         .column(BOTTLENECK, |it| word(&it.sentence));
     [shares.layout(CAPTION.to_owned())]
         .into_iter()
@@ -84,14 +85,14 @@ fn tables(cells: &[Cell], is_narrow: bool) -> Vec<Layout> {
 /// What the table shows of one cell and system.
 struct Usage<'a> {
     cell: &'a str,
-    round: Round<'a>,
+    round: &'a Cell,
     is_saturated: bool,
     sentence: String,
 }
 
 impl<'a> Usage<'a> {
-    fn all(lines: &'a [Line<'_>], capacities: &'a [Capacity<'_>]) -> Vec<Self> {
-        let fixed = lines.iter().filter_map(|it| Self::of(Round::middle(&it.rounds)?.cell));
+    fn all(lines: &'a [Row<'_>], capacities: &'a [Capacity<'_>]) -> Vec<Self> {
+        let fixed = lines.iter().filter_map(|it| Self::of(middle_round(&it.cells)?));
         fixed.chain(capacities.iter().filter_map(Self::of_capacity)).collect()
     }
 
@@ -102,7 +103,7 @@ impl<'a> Usage<'a> {
             .bottleneck
             .clone()
             .map_or((false, ABSENT.to_owned()), |it| (it.is_saturated, it.sentence));
-        Some(Self { cell: &cell.cell, round: Round::of(cell), is_saturated, sentence })
+        Some(Self { cell: &cell.cell, round: cell, is_saturated, sentence })
     }
 
     /// A resource often saturates only at the next rate. Without a rate that passed, the shares are those of the lowest rate.
@@ -123,7 +124,7 @@ impl<'a> Usage<'a> {
     /// Each replica with its name; of more than `listed_max`, the leader and all others together.
     fn groups(&self, listed_max: usize) -> Vec<(String, Vec<usize>)> {
         let (mut groups, mut others) = (Vec::new(), Vec::new());
-        let replicas = self.round.cell.prediction.as_ref().map_or(&[][..], |it| &it.replicas);
+        let replicas = self.round.prediction.as_ref().map_or(&[][..], |it| &it.replicas);
         for (id, replica) in replicas.iter().enumerate() {
             match replica.leads {
                 true => groups.push((format!("leader {id}"), vec![id])),

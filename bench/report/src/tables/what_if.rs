@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::analysis::{capacity::capacities, objective::Objective, ratios::Metric, view::Line};
+use crate::View;
+use crate::analysis::objective::Objective;
+use crate::analysis::quantity::Quantity;
 use crate::format::{
     metrics::{CELL, P50, SYSTEM, THROUGHPUT},
     numbers::{ABSENT, count, nanoseconds},
@@ -46,8 +48,8 @@ pub(crate) fn is_plain(cell: &Cell) -> bool {
 }
 
 /// None unless the run has doubled something.
-pub fn gains(cells: &[Cell]) -> Vec<WhatIf> {
-    let (lines, capacities) = (Line::fixed(cells), capacities(cells));
+pub fn gains(view: &View<'_>) -> Vec<WhatIf> {
+    let (lines, capacities) = (view.fixed(), view.capacities());
     let fixed = lines.iter().filter(|it| it.doubt().is_result()).filter_map(|it| {
         let (figure, metric) = if it.first.is_closed_loop() {
             (Figure::ThroughputPerS, THROUGHPUT)
@@ -83,8 +85,8 @@ pub fn gains(cells: &[Cell]) -> Vec<WhatIf> {
 }
 
 /// A row for each plain one; `None` unless the run has doubled something.
-pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
-    let all = gains(cells);
+pub(crate) fn layout(view: &View<'_>) -> Option<Layout> {
+    let all = gains(view);
     let has_cells = all.iter().any(|it| it.cell != all[0].cell);
     let table = Table::of(&all)
         .column(CELL, |it| word(&it.cell))
@@ -102,10 +104,10 @@ pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
 }
 
 /// A sentence for each of a few rows. Each begins with a space.
-pub(super) fn sentences(cells: &[Cell]) -> String {
+pub(super) fn sentences(view: &View<'_>) -> String {
     const ROWS_MAX: usize = 4;
-    let all = gains(cells);
-    if all.is_empty() && !cells.iter().all(is_plain) {
+    let all = gains(view);
+    if all.is_empty() && !view.cells().all(is_plain) {
         return " No gains are known, because the rows that they compare are no results.".to_owned();
     }
     let sentence = |it: &WhatIf| {
@@ -153,8 +155,8 @@ impl Figure {
         }
     }
 
-    pub(super) const fn metric(self) -> Metric {
-        [Metric::Throughput, Metric::Capacity, Metric::P50][self as usize]
+    pub(super) const fn metric(self) -> &'static Quantity {
+        [Quantity::THROUGHPUT, Quantity::CAPACITY, Quantity::P50][self as usize]
     }
 
     pub(super) const fn words(self) -> &'static str {
@@ -187,9 +189,9 @@ mod tests {
         ]
         .map(row);
         cells[5].verdict = Verdict::Violated;
-        let said = sentences(&cells);
+        let said = sentences(&View::of(&cells));
         assert!(said.contains(" The throughput of raft gains most from doubled syncs: +80 %."), "{said}");
         assert!(said.contains(" Some doubled rows of abd are no result."), "{said}");
-        assert!(layout(&cells[..2]).is_none());
+        assert!(layout(&View::of(&cells[..2])).is_none());
     }
 }

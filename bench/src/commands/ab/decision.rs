@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use qlab_report::ratios::Metric;
-use qlab_report::{Verdict, internal};
+use qlab_report::Verdict;
+use qlab_report::internal::Quantity;
 
 use super::figure::Figure;
 use super::round::{Round, Rounds};
@@ -69,12 +69,14 @@ fn untested(round: &Round) -> Option<String> {
     if !round.is_comparable() {
         return None;
     }
-    if let Some((version, _)) = round.rows().find(|(_, row)| internal::Round::of(row).missed_faults() > 0) {
+    if let Some((version, _)) = round.rows().find(|(_, row)| row.missed_faults() > 0) {
         return Some(format!("a fault never struck the {version} version."));
     }
-    let deciding = [Metric::CpuPerOp, Metric::Throughput, Metric::SyncsPerOp, Metric::MessagesPerOp];
-    let lost = deciding.into_iter().find(|it| it.of(&round.old).is_some() && it.of(&round.new).is_none())?;
-    Some(format!("only the old version reports {}.", lost.name()))
+    let deciding = [Quantity::CPU, Quantity::THROUGHPUT, Quantity::FSYNCS, Quantity::MESSAGES];
+    let lost = deciding
+        .into_iter()
+        .find(|it| it.comparable(&round.old).is_some() && it.comparable(&round.new).is_none())?;
+    Some(format!("only the old version reports {}.", lost.stem()))
 }
 
 fn by_verdict(rounds: &[Round]) -> Option<(Answer, String)> {

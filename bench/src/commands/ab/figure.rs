@@ -3,9 +3,9 @@
 use std::f64::consts::LN_2;
 
 use qlab_report::Cell;
+use qlab_report::internal::Quantity;
 use qlab_report::internal::Table;
 use qlab_report::layout::{Layout, number, word};
-use qlab_report::ratios::Metric;
 use qlab_report::statistics::{DIFFERENCES_MAX, Estimate, percent, sign_flip};
 
 use super::round::{Round, Rounds};
@@ -27,29 +27,31 @@ pub struct Figure {
 impl Figure {
     /// All figures that the rows have. The first one, the processor time, is the primary one.
     pub fn all(rounds: &Rounds) -> Vec<Self> {
-        let together =
-            |metric: Metric, role| Self::of(metric, role, "together", &rounds.together, |row| metric.of(row));
-        let alone =
-            |metric: Metric, role| Self::of(metric, role, "alone", &rounds.alone, |row| metric.of(row));
+        let together = |metric: &Quantity, role| {
+            Self::of(metric, role, "together", &rounds.together, |row| metric.comparable(row))
+        };
+        let alone = |metric: &Quantity, role| {
+            Self::of(metric, role, "alone", &rounds.alone, |row| metric.comparable(row))
+        };
         let (name, tail) =
             rule::tail(rounds.alone.iter().filter(|it| it.is_comparable()).flat_map(Round::versions));
-        let tail = Self::of(Metric::P99, TAIL, "alone", &rounds.alone, tail);
+        let tail = Self::of(Quantity::P99, TAIL, "alone", &rounds.alone, tail);
         let figures = [
-            together(Metric::CpuPerOp, Role::Primary),
+            together(Quantity::CPU, Role::Primary),
             // Waiting costs no processor time. Throughput shows it, but is noisy, so only the loss of a half counts.
-            together(Metric::Throughput, Role::Guard { loss_min: LN_2 }),
-            alone(Metric::CpuPerOp, Role::Guard { loss_min: MARGIN }),
-            alone(Metric::P50, TAIL),
+            together(Quantity::THROUGHPUT, Role::Guard { loss_min: LN_2 }),
+            alone(Quantity::CPU, Role::Guard { loss_min: MARGIN }),
+            alone(Quantity::P50, TAIL),
             tail.map(|figure| Self { change: Change { name, ..figure.change }, ..figure }),
-            Self::when_idle(Metric::SyncsPerOp, &rounds.idle),
-            Self::when_idle(Metric::MessagesPerOp, &rounds.idle),
+            Self::when_idle(Quantity::FSYNCS, &rounds.idle),
+            Self::when_idle(Quantity::MESSAGES, &rounds.idle),
         ];
         figures.into_iter().flatten().collect()
     }
 
     /// Compares a figure over the rounds of a stage; `None` if a round does not have it.
     fn of(
-        metric: Metric,
+        metric: &Quantity,
         role: Role,
         stage: &'static str,
         rounds: &[Round],
@@ -65,9 +67,9 @@ impl Figure {
 
     /// Compares a count of an idle system; `None` if a row does not have it. Under load, operations share messages and syncs, and a
     /// faster version has fewer operations at a time that can share them. So only the count of an idle system shows a regression.
-    fn when_idle(metric: Metric, rounds: &[Round]) -> Option<Self> {
+    fn when_idle(metric: &Quantity, rounds: &[Round]) -> Option<Self> {
         let round = rounds.iter().find(|round| round.is_comparable())?;
-        let (change, noise) = round.differences(|row| Some(metric.of(row)?.max(COUNT_MIN)))?;
+        let (change, noise) = round.differences(|row| Some(metric.comparable(row)?.max(COUNT_MIN)))?;
         let around = |value| Estimate { value, interval: value - noise.abs()..=value + noise.abs() };
         let change = Change::of(metric, Role::Guard { loss_min: MARGIN + noise.abs() }, around(change));
         Some(Self { stage: "idle", rounds: 1, change, noise: around(0.0) })

@@ -5,7 +5,7 @@
 //! so they show only large losses. An answer that passes states the largest loss of each figure that is not ruled out.
 
 use qlab_report::Cell;
-use qlab_report::ratios::Metric;
+use qlab_report::internal::Quantity;
 use qlab_report::statistics::{Estimate, percent};
 
 /// The loss, as a logarithm, that must be ruled out for a primary figure of a single row, and for its mean over all rows.
@@ -81,8 +81,8 @@ pub(super) struct Change {
 
 impl Change {
     /// Of a comparison with only one row.
-    pub(super) fn of(metric: Metric, role: Role, estimate: Estimate) -> Self {
-        let (name, is_more_better) = (metric.name(), metric == Metric::Throughput);
+    pub(super) fn of(metric: &Quantity, role: Role, estimate: Estimate) -> Self {
+        let (name, is_more_better) = (metric.stem(), metric == Quantity::THROUGHPUT);
         Self {
             name,
             is_more_better,
@@ -171,7 +171,7 @@ pub(super) type Reading = fn(&Cell) -> Option<f64>;
 /// The name of the tail latency that all these rows have, and its reading: the p99, or the maximum if one has too few answers for that.
 pub(super) fn tail<'a>(mut rows: impl Iterator<Item = &'a Cell>) -> (&'static str, Reading) {
     if rows.all(|row| row.response_ns.p99.is_some()) {
-        (Metric::P99.name(), |row| row.response_ns.p99.map(|ns| ns as f64))
+        (Quantity::P99.stem(), |row| row.response_ns.p99.map(|ns| ns as f64))
     } else {
         ("max", |row| row.response_ns.max.map(|ns| ns as f64))
     }

@@ -44,7 +44,7 @@ pub(super) fn base<'a>(
             };
             systems.into_iter().filter_map(|system| counterpart(cells.iter(), own, system)).find(is_known)
         }
-        Some(setting) => with_setting(cells, own, setting),
+        Some(setting) => with_setting(cells.iter(), own, setting),
         None => counterpart(cells.iter(), own, floor_of(&own.system))
             .or_else(|| floor_with_equal_load(cells, own)),
     };

@@ -6,12 +6,12 @@ use super::ROUNDS_MIN;
 use crate::analysis::{quantity::Quantity, ratios::Side};
 
 /// The runs of a comparison, by their places.
-pub(super) const ORDINALS: [&str; 2] = ["first", "second"];
+const ORDINALS: [&str; 2] = ["first", "second"];
 /// Most rows that a sentence names.
 const NAMED_MAX: usize = 6;
 
 /// One reason. `run` is 0 or 1, and `flaws` say why rounds are no results.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Omission {
     FewRounds,
     NoFigure,
@@ -25,7 +25,7 @@ pub(super) enum Omission {
 }
 
 /// The names of the rows that have each reason.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Omissions(BTreeMap<Omission, Vec<String>>);
 
 impl Omissions {

@@ -47,9 +47,9 @@ fn a_change_that_the_floor_shares_is_shown_and_is_not_that_of_the_system() {
     assert_eq!(findings(&comparison), (Finding::Worse, Some(Finding::NoChange)));
     assert_eq!((comparison.count(Change::Worse), conclusion(&comparison)), (0, Conclusion::NotWorse));
     assert!(
-        comparison.controls[0].starts_with("unreplicated: throughput -50 %"),
+        comparison.scope.conditions[0].starts_with("unreplicated: throughput -50 %"),
         "{:?}",
-        comparison.controls
+        comparison.scope.conditions
     );
     let text = text(&comparison, None, false);
     assert_has(&text, &["The baseline moved as well", "throughput of raft in saturated (-50 %)"]);
@@ -307,6 +307,6 @@ fn without_a_floor_the_effects_of_settings_are_compared() {
 fn a_row_with_options_of_its_own_has_the_floor_of_its_cell() {
     let run = |share| edited(share, |cell| cell.rename(format!("{}/raft.batching=false", cell.cell)));
     assert_eq!(compare(&run(0.5), &run(0.3)).unwrap().count(Change::Worse), 1);
-    let over_floor = crate::analysis::rows::rows(&run(0.5).cells)[1].throughput_over_floor;
+    let over_floor = crate::analysis::rows::rows(&run(0.5).cells)[1].over_floor(Quantity::THROUGHPUT);
     assert!(over_floor.is_some_and(|ratio| (0.48..0.5).contains(&ratio)), "{over_floor:?}");
 }

@@ -26,7 +26,10 @@ impl Measured<'_> {
         let other = *self.places(base).iter().find(|it| self.cells[**it].round == self.cells[own].round)?;
         let of_rows =
             RoundRatio::of_rows(self.figures[own].get(quantity)? / self.figures[other].get(quantity)?);
-        Some(within_cycles(&self.cells, [&self.cells[own], &self.cells[other]], quantity).unwrap_or(of_rows))
+        Some(
+            within_cycles(self.cells.iter(), [&self.cells[own], &self.cells[other]], quantity)
+                .unwrap_or(of_rows),
+        )
     }
 }
 

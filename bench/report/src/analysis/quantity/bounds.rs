@@ -1,7 +1,7 @@
 //! Times that the next fault or the end of the window has cut off. Their values are lower bounds.
 
-use super::{Part, Quantity, Round};
-use crate::FaultEffect;
+use super::{Part, Quantity};
+use crate::{Cell, FaultEffect};
 
 use crate::spread::Spread;
 
@@ -43,9 +43,9 @@ impl Bounded {
 impl Quantity {
     /// The lower bound of a time that was cut off in this round; `None` if it was not. Without a part, it is
     /// the highest bound of any fault.
-    pub fn lower_bound(&self, round: &Round<'_>) -> Option<f64> {
+    pub fn lower_bound(&self, round: &Cell) -> Option<f64> {
         let (bound, mut highest_ns) = (self.definition().bound?, None);
-        for (at, fault) in round.cell.faults.iter().enumerate() {
+        for (at, fault) in round.faults.iter().enumerate() {
             if self.part.as_ref().is_none_or(|part| *part == Part::Fault(at)) {
                 highest_ns = highest_ns.max(bound(fault));
             }
@@ -54,7 +54,7 @@ impl Quantity {
     }
 
     /// For the time after one fault. `None` unless it was cut off in a round, and some round says anything.
-    pub(crate) fn bounded(&self, rounds: &[Round<'_>]) -> Option<Bounded> {
+    pub(crate) fn bounded(&self, rounds: &[&Cell]) -> Option<Bounded> {
         let (mut exact, mut bounds) = (Vec::new(), Vec::new());
         for round in rounds {
             match self.lower_bound(round) {

@@ -27,8 +27,6 @@ pub(super) struct Definition {
     pub(super) has_column: fn(&Cell) -> bool,
     /// False for a row whose entry in the table of all figures stays empty.
     pub(super) is_shown: fn(&Cell) -> bool,
-    /// Whether release 0.4.0 lacks it. An export then has its columns after those of that release.
-    pub(super) is_added: bool,
     /// `None` for the usual form of its unit.
     pub(super) form: Option<fn(f64) -> String>,
 }
@@ -65,7 +63,7 @@ pub(crate) enum Join {
     Median,
     /// The sum of a count, or the share among the trials of all rounds.
     Total,
-    /// The value of the [middle round](super::Round::middle), so that figures which explain each other are of one measurement.
+    /// The value of the round with the median throughput or capacity, so that figures which explain each other are of one measurement.
     Middle,
 }
 
@@ -105,7 +103,6 @@ pub(super) const fn figure(
         tables: &[],
         has_column: |_| true,
         is_shown: |_| true,
-        is_added: false,
         form: None,
     }
 }
@@ -159,10 +156,6 @@ impl Definition {
 
     pub(super) const fn compared_if(self, is_compared: fn(&Cell) -> bool) -> Self {
         Self { is_compared, ..self }
-    }
-
-    pub(super) const fn added(self) -> Self {
-        Self { is_added: true, ..self }
     }
 
     pub(super) const fn latency(self) -> Self {

@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use super::Round;
 use crate::analysis::capacity::Search;
 use crate::format::{
     by_site::{AtSite, SiteLoss},
@@ -14,12 +13,12 @@ use crate::{Cell, FaultEffect, Gossip, Quantiles, Quartet};
 /// From `Fault` on, a source has a value for each [`Part`].
 #[derive(Clone, Copy)]
 pub(super) enum Source {
-    Real(fn(&Round<'_>) -> Option<f64>),
-    Whole(fn(&Round<'_>) -> Option<u64>),
+    Real(fn(&Cell) -> Option<f64>),
+    Whole(fn(&Cell) -> Option<u64>),
     /// Events, and the trials among which they occurred.
-    Share(fn(&Round<'_>) -> Option<(u64, u64)>),
+    Share(fn(&Cell) -> Option<(u64, u64)>),
     /// In thousandths, so that 1,000 is the maximum.
-    Quantile(fn(&Round<'_>) -> Quantiles, u64),
+    Quantile(fn(&Cell) -> Quantiles, u64),
     /// The same of times whose histograms a run stores.
     Latency(Times, u64),
     /// The median among the updates of a study.
@@ -49,22 +48,19 @@ pub(crate) enum Part {
 
 impl Source {
     /// The value of a source without parts.
-    pub(super) fn value(self, round: &Round<'_>) -> Option<f64> {
+    pub(super) fn value(self, cell: &Cell) -> Option<f64> {
         match self {
-            Self::Real(read) => read(round),
-            Self::Whole(read) => real(read(round)),
-            Self::Share(read) => read(round).map(|(part, whole)| part as f64 / whole as f64),
-            Self::Updates(read) => Some(read(round.cell.gossip.as_ref()?)?.p50),
-            Self::Searched(read) => read(round.search?),
-            Self::Overload(read) => {
-                round.search?.overload.and_then(|(cell, it)| read(round.search?, cell, it))
-            }
-            _ => self.among(&self.quantiles(round)?),
+            Self::Real(read) => read(cell),
+            Self::Whole(read) => real(read(cell)),
+            Self::Share(read) => read(cell).map(|(part, whole)| part as f64 / whole as f64),
+            Self::Updates(read) => Some(read(cell.gossip.as_ref()?)?.p50),
+
+            _ => self.among(&self.quantiles(cell)?),
         }
     }
 
     /// The parts that should have a value, each with its value.
-    pub(super) fn parts(self, Round { cell, .. }: &Round<'_>) -> Vec<(Part, Option<f64>)> {
+    pub(super) fn parts(self, cell: &Cell) -> Vec<(Part, Option<f64>)> {
         match self {
             Self::Fault(applies, read) => {
                 let faults = cell.faults.iter().enumerate().filter(|(_, it)| applies(it));
@@ -105,10 +101,9 @@ impl Source {
         }
     }
 
-    pub(super) fn quantiles(self, round: &Round<'_>) -> Option<Quantiles> {
-        let Round { cell, .. } = round;
+    pub(super) fn quantiles(self, cell: &Cell) -> Option<Quantiles> {
         match self {
-            Self::Quantile(read, _) => Some(read(round)),
+            Self::Quantile(read, _) => Some(read(cell)),
             Self::Latency(times, _) => {
                 Some([cell.response_ns, cell.read_ns, cell.write_ns, cell.visible_ns][times as usize])
             }

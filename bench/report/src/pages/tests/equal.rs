@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
+use crate::View;
 use crate::analysis::quantity::Join;
 use crate::tables::{latex::escape, layout::on_one_line, table_csv::column};
 use crate::testing::fault;
@@ -68,7 +69,7 @@ fn every_figure_of_a_row_is_equal_in_all_outputs() {
         String::from_iter(files.iter().filter(|it| it.extension().unwrap() == end).map(|it| read(it)))
     };
     // In a narrow terminal, each heading stands beside its value.
-    let terminal = tables(&cells, Some(40));
+    let terminal = tables(&View::of(&cells), Some(40));
     let beside = terminal
         .lines()
         .filter_map(|it| it.split_once("  "))
@@ -96,10 +97,10 @@ fn every_figure_of_a_row_is_equal_in_all_outputs() {
     )
     .json();
 
-    let (rounds, latex, mut found) = (cells.each_ref().map(Round::of), exported("tex"), [0; 6]);
-    for figure in Quantity::listed().flat_map(|it| it.each(&rounds[1])) {
+    let (rounds, latex, mut found) = (cells.each_ref(), exported("tex"), [0; 6]);
+    for figure in Quantity::listed().flat_map(|it| it.each(rounds[1])) {
         // This is what --slo bounds.
-        let [Some(first), Some(median), Some(last)] = rounds.each_ref().map(|it| figure.of(it)) else {
+        let [Some(first), Some(median), Some(last)] = rounds.map(|it| figure.of(it)) else {
             continue;
         };
         let value = if figure.join() == Join::Total { first + median + last } else { median };

@@ -4,6 +4,7 @@ use std::{fs, ops::Range};
 
 use serde_json::json;
 
+use crate::View;
 use crate::comparison::{Change, compare};
 use crate::internal::*;
 use crate::testing::{assert_has, cell_of, manifest, measured_cell, stored};
@@ -88,13 +89,16 @@ fn sittings_are_compared_through_the_floor_although_the_host_machine_changed_bet
         in_turns(cell_of(system, 1, 0.0), cycles, |cycle| if cycle < 8 { per_s } else { per_s / 2.0 })
     };
     let cells = [row(FLOOR, 0..15, 9e4), row("raft", 0..8, 6e4), row("pbft", 8..15, 2e4)];
-    assert_has(&sentence(&cells), &["3.00 times as many as pbft (95% CI 2.", "variation between clusters"]);
-    assert_has(&tables(&cells, None), &["0.22×*", "0.67×*"]);
+    assert_has(
+        &sentence(&View::of(&cells)),
+        &["3.00 times as many as pbft (95% CI 2.", "variation between clusters"],
+    );
+    assert_has(&tables(&View::of(&cells), None), &["0.22×*", "0.67×*"]);
 }
 
 #[test]
 fn the_sentence_ranks_only_what_an_interval_separates() {
-    let said = |per_s| sentence(&saturated(3, &[("raft", 6e4), ("abd", per_s)]));
+    let said = |per_s| sentence(&View::of(&saturated(3, &[("raft", 6e4), ("abd", per_s)])));
     assert_has(&said(3e4), &["times as many as abd (95% CI 1.9"]);
     assert_has(&said(5.99e4), &["the difference is not significant"]);
 }
@@ -122,17 +126,18 @@ fn the_brief_table_has_ratios_to_raft_within_80_columns_and_one_sentence_on_nois
         cell.freshness.promise = (cell.system == "gossip").then(|| "eventual".into());
     }
     (cells[0].validity, cells[3].errors) = (crate::Validity::Suspect, 4);
-    let text = short(&cells, None);
+    let text = short(&View::of(&cells), None);
     assert!(text.lines().all(|it| it.chars().count() <= 80) && text.contains("\nops/s under"), "{text}");
     let noise =
         "6 of 39 cycles were disturbed (3 by other programs, 3 by a slow disk), and 3 were measured again.";
     assert_has(&text.replace('\n', " "), &["0.50×  0.49–0.51", "unreplicated (suspect)", "failed", noise]);
-    assert_eq!(tables(&cells, None).matches(noise).count(), 1);
-    let abd = json!(ratios(&cells).iter().find(|it| it.system == "abd" && it.base_system == "raft"));
+    assert_eq!(tables(&View::of(&cells), None).matches(noise).count(), 1);
+    let abd =
+        json!(ratios(&View::of(&cells)).iter().find(|it| it.system == "abd" && it.base_system == "raft"));
     let [low, high] = ["low", "high"].map(|end| abd[end].as_f64().unwrap());
     assert!([0.49, low, 0.5, high, 0.51].is_sorted() && abd["figure"] == "throughput_per_s", "{abd}");
     assert_eq!(
-        ratios(&cells)
+        ratios(&View::of(&cells))
             .iter()
             .filter(|it| it.base_system == "raft" && it.low.is_some() && it.cycles == Some(18))
             .count(),
@@ -147,10 +152,11 @@ fn a_precision_needs_ratios_and_rounds_and_also_waits_for_the_cells_of_one_syste
         let other = other.map(|it| Cell { system: "raft".into(), ..it.named("saturated/replicas=5") });
         Vec::from_iter(other.chain(saturated(rounds, &[("raft", 6e4)])))
     };
-    assert_eq!([reach(&cells(1)), reach(&saturated(9, &[("raft", 6e4)]))], [None; 2]);
-    assert!(reach(&cells(4)).is_some_and(|it| (0.001..0.05).contains(&it)));
+    assert_eq!([reach(&View::of(&cells(1))), reach(&View::of(&saturated(9, &[("raft", 6e4)])))], [None; 2]);
+    assert!(reach(&View::of(&cells(4))).is_some_and(|it| (0.001..0.05).contains(&it)));
     assert_eq!(
-        [(4, 0.05), (9, 0.05), (9, 0.001)].map(|(rounds, wanted)| is_precise(&cells(rounds), wanted)),
+        [(4, 0.05), (9, 0.05), (9, 0.001)]
+            .map(|(rounds, wanted)| is_precise(&View::of(&cells(rounds)), wanted)),
         [false, true, false]
     );
 }

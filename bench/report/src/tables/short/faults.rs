@@ -6,11 +6,12 @@ use super::{
     Form,
     names::{self, Name},
 };
+use crate::Place;
+use crate::View;
 use crate::analysis::{
     doubt::Doubt,
     quantity::{Quantity, Section},
     rows::order,
-    view::Line,
 };
 use crate::format::{
     metrics::*,
@@ -21,7 +22,6 @@ use crate::tables::{
     fault_table::Fault,
     layout::{Entry, Layout, number, word},
 };
-use crate::{Cell, Place};
 
 /// The most important ones first.
 const COLUMNS: [Metric; 5] = [UNAVAILABLE, RECOVERED, DURING, CAUGHT_UP, P99_DURING];
@@ -30,9 +30,9 @@ const ESSENTIAL_COLUMNS: usize = 2;
 /// The parameter of a plan that holds the schedule.
 const SCHEDULE: &str = "faults";
 
-pub(super) fn layout(cells: &[Cell], form: Form) -> Option<Layout> {
-    let lines = Line::fixed(cells);
-    let mut faults = Fault::all(&lines);
+pub(super) fn layout(view: &View<'_>, form: Form) -> Option<Layout> {
+    let lines = view.fixed();
+    let mut faults = Fault::all(lines);
     let outage =
         |it: &Fault<'_>| it.median(&Quantity::of_metric(UNAVAILABLE)).map_or(u64::MAX, |ns| ns as u64);
     faults.sort_by_cached_key(|it| (order(&it.line.first.cell), it.place, outage(it)));
@@ -49,7 +49,7 @@ pub(super) fn layout(cells: &[Cell], form: Form) -> Option<Layout> {
         .column(FAULT, |(_, it)| word(it.kind()))
         .column(VERDICT, |(_, it)| word(it.line.verdict.name()))
         .only_if(super::shows_verdicts(faults.iter().map(|it| it.line.verdict)));
-    let known = Vec::from_iter(Quantity::columns(Section::Faults, cells));
+    let known = Vec::from_iter(view.columns(Section::Faults));
     let mut is_cut_off = false;
     for metric in COLUMNS {
         let Some(quantity) = known.iter().find(|it| it.metric().id == metric.id) else { continue };
@@ -66,11 +66,11 @@ pub(super) fn layout(cells: &[Cell], form: Form) -> Option<Layout> {
         if has_one_load { format!("Load {load}; ") } else { String::new() },
         if is_cut_off { "; ≥: cut off by the next fault or the end of the window" } else { "" },
         if lines.iter().all(|it| it.failed() == 0) { "No operation failed. " } else { "" },
-        super::omissions(cells, lines_shown, faults.iter().map(Fault::failed).sum()),
-        super::conditions(cells)
+        super::omissions(view, lines_shown, faults.iter().map(Fault::failed).sum()),
+        super::conditions(view)
     );
     let expendable = Vec::from_iter(COLUMNS[ESSENTIAL_COLUMNS..].iter().rev().map(|it| it.heading));
-    Some(super::narrowed(table.layout(caption), &expendable, cells, form.width))
+    Some(super::narrowed(table.layout(caption), &expendable, view, form.width))
 }
 
 fn entry(fault: &Fault<'_>, quantity: &Quantity) -> Entry {

@@ -4,13 +4,12 @@ use super::{
     Form,
     names::{self, Name},
 };
-use crate::Cell;
+use crate::View;
 use crate::analysis::{
     capacity::Capacity,
     configurations::{Base, Configuration, Relation, configurations},
     quantity::{Quantity, Section},
-    ratios,
-    view::Line,
+    rows::Row,
 };
 use crate::format::{
     metrics::*,
@@ -31,27 +30,27 @@ const COSTS: [Metric; 4] = [CPU_SHORT, MESSAGES_SHORT, SIGNATURES_SHORT, FSYNCS]
 const OF_STUDIES: [Metric; 8] =
     [ALL_KNOW, ROUNDS_TO_ALL, EXPECTED_ROUNDS, BOUND_P99, ERROR_P99, OUTSIDE_SHARE, MOST_KNOW, BOUND_P50];
 
-type Row<'a> = (Name, &'a Configuration<'a>);
+type Named<'a> = (Name, &'a Configuration<'a>);
 
-pub(super) fn layout(cells: &[Cell], form: Form) -> Option<Layout> {
-    let (all, base) = configurations(cells);
+pub(super) fn layout(view: &View<'_>, form: Form) -> Option<Layout> {
+    let (all, base) = configurations(view);
     let rows = names::of_configurations(&all);
     let table = names::table(&rows, form.names)
         .column(VERDICT, |(_, it)| word(it.verdict().name()))
         .only_if(super::shows_verdicts(all.iter().map(Configuration::verdict)));
     let layout = if all.iter().any(|it| it.first.is_service()) {
-        of_service(table, &all, base, cells, form.width)
+        of_service(table, &all, base, view, form.width)
     } else {
-        of_study(table, cells, form.width)
+        of_study(table, view, form.width)
     };
     (!all.is_empty()).then_some(layout)
 }
 
 fn of_service(
-    table: Table<'_, Row<'_>>,
+    table: Table<'_, Named<'_>>,
     all: &[Configuration<'_>],
     base: Base<'_>,
-    cells: &[Cell],
+    view: &View<'_>,
     width: u16,
 ) -> Layout {
     let searches = Vec::from_iter(all.iter().filter_map(|it| it.capacity.clone()));
@@ -116,7 +115,7 @@ fn of_service(
     let first: &[Metric] = if has_only_closed_loops { &[P99, FSYNCS, P50] } else { &[] };
     let expendable =
         first.iter().chain(COSTS.iter().rev()).chain([&NEXT_RATE, &VISIBLE_BRIEF]).map(|it| it.heading);
-    let mut layout = super::narrowed(table.layout(String::new()), &Vec::from_iter(expendable), cells, width);
+    let mut layout = super::narrowed(table.layout(String::new()), &Vec::from_iter(expendable), view, width);
     let has = |heading: &str| layout.headings.iter().any(|it| it == heading);
     let mut parts = loads(all);
     parts.extend(has(&heading).then(|| format!("{heading}: {}", ratios_in_words(all, base))));
@@ -137,21 +136,21 @@ fn of_service(
     let rows = all.iter().map(|it| it.lines().count()).sum::<usize>() + searches.len();
     layout.caption = parts
         + stalls
-        + &super::omissions(cells, rows, all.iter().map(failed).sum())
-        + &super::conditions(cells);
+        + &super::omissions(view, rows, all.iter().map(failed).sum())
+        + &super::conditions(view);
     layout
 }
 
-fn of_study(table: Table<'_, Row<'_>>, cells: &[Cell], width: u16) -> Layout {
-    let shown = Quantity::columns(Section::Main, cells).filter(|it| OF_STUDIES.contains(&it.metric()));
+fn of_study(table: Table<'_, Named<'_>>, view: &View<'_>, width: u16) -> Layout {
+    let shown = view.columns(Section::Main).filter(|it| OF_STUDIES.contains(&it.metric()));
     let table = table.figures(shown, |(_, it), quantity| {
-        it.lines().next().map_or(number(ABSENT), |line| bare(quantity, &line.rounds))
+        it.lines().next().map_or(number(ABSENT), |line| bare(quantity, &line.cells))
     });
     let expendable = Vec::from_iter(OF_STUDIES.iter().rev().map(|it| it.heading));
-    super::narrowed(table.layout(super::conditions(cells)), &expendable, cells, width)
+    super::narrowed(table.layout(super::conditions(view)), &expendable, view, width)
 }
 
-fn figure(line: Option<&Line<'_>>, metric: Metric) -> Entry {
+fn figure(line: Option<&Row<'_>>, metric: Metric) -> Entry {
     line.map_or(number(ABSENT), |it| it.bare(metric))
 }
 
@@ -174,9 +173,10 @@ fn loads(all: &[Configuration<'_>]) -> Vec<String> {
 }
 
 fn ratios_in_words(all: &[Configuration<'_>], base: Base<'_>) -> String {
-    let has =
-        |metric| all.iter().any(|it| matches!(&it.ratio, Relation::Compared(it) if it.metric == metric));
-    let of = match (has(ratios::Metric::Throughput), has(ratios::Metric::P50)) {
+    let has = |metric: &Quantity| {
+        all.iter().any(|it| matches!(&it.ratio, Relation::Compared(it) if it.metric == metric))
+    };
+    let of = match (has(Quantity::THROUGHPUT), has(Quantity::P50)) {
         (true, true) => "ops/s of closed loops and p50 of open ones",
         (true, false) => "ops/s",
         (false, _) => "p50",

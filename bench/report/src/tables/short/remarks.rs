@@ -4,29 +4,29 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::names;
+use crate::View;
 use crate::analysis::{causes::causes, configurations::configurations, objective::Objective};
-use crate::format::origin::Origin;
 use crate::tables::{notes::disturbances, server, usage};
 use crate::{Cell, Reason, Validity};
 
 const REMARKS_MAX: usize = 3;
 
 /// The most important remarks, each of which is a sentence or two.
-pub(crate) fn remarks(all: &[Cell]) -> Vec<String> {
-    let cells = &super::plain(all);
+pub(crate) fn remarks(all: &View<'_>) -> Vec<String> {
+    let view = &super::plain(all);
     let remarks = [
-        doubts(cells),
-        usage::bottleneck(cells),
-        server::sentence(cells),
-        longest_tail(cells),
-        disturbances(cells),
+        doubts(view),
+        usage::bottleneck(view),
+        server::sentence(view),
+        longest_tail(view),
+        disturbances(view),
     ];
     remarks.into_iter().flatten().take(REMARKS_MAX).collect()
 }
 
 /// Explains the most frequent reason, and names the others. The steps of a search may overload a system on purpose, and do not count.
-fn doubts(cells: &[Cell]) -> Option<String> {
-    let fixed = Vec::from_iter(cells.iter().filter(|cell| Objective::of(cell).is_none()));
+fn doubts(view: &View<'_>) -> Option<String> {
+    let fixed = Vec::from_iter(view.cells().filter(|cell| Objective::of(cell).is_none()));
     let doubted = Vec::from_iter(fixed.iter().filter(|cell| cell.validity != Validity::Valid));
     let mut counts = BTreeMap::<Reason, usize>::new();
     for reason in doubted.iter().flat_map(|cell| &cell.reasons) {
@@ -43,16 +43,16 @@ fn doubts(cells: &[Cell]) -> Option<String> {
         if has_invalid { "Suspect or INVALID" } else { "Suspect" },
         doubted.len(),
         fixed.len(),
-        Origin::of(cells).noun(),
+        view.origin.noun(),
         first.meaning(),
         first.name()
     ))
 }
 
 /// The causes of the table's p99 that is furthest above its median. Those of a single row are in the conclusion.
-fn longest_tail(cells: &[Cell]) -> Option<String> {
-    let (all, _) = configurations(cells);
-    if all.len() < 2 || super::has_faults(cells) {
+fn longest_tail(view: &View<'_>) -> Option<String> {
+    let (all, _) = configurations(view);
+    if all.len() < 2 || super::has_faults(view) {
         return None;
     }
     let length = |cell: &Cell| Some(cell.response_ns.p99? / cell.response_ns.p50?.max(1));

@@ -1,4 +1,5 @@
 use super::*;
+use crate::View;
 use crate::pages::terminal::short;
 use crate::tables::layout::on_one_line;
 use crate::testing::{assert_has, cell_of, fault_run, searched};
@@ -6,7 +7,7 @@ use crate::{Reason, Validity};
 
 /// The headings, and then each row, as one text each.
 fn rows(cells: &[Cell]) -> Vec<String> {
-    let layout = layout(cells, COLUMNS).unwrap();
+    let layout = layout(&View::of(cells), COLUMNS).unwrap();
     let headings = Vec::from_iter(layout.headings.iter().map(|it| on_one_line(it))).join("|");
     [headings].into_iter().chain((0..layout.rows.len()).map(|at| layout.row(at).join("|"))).collect()
 }
@@ -43,8 +44,10 @@ fn a_system_has_one_row_for_all_its_loads_with_its_worst_verdict_and_all_its_fai
         ],
     );
     assert!(rows[0].ends_with("|failed") && rows[2].ends_with("|7"), "{rows:#?}");
-    assert!(remarks(&cells)[0].starts_with("Suspect in 1 of 6 measurements: requests were sent later"));
-    assert!(!conclusion(&cells).contains("passed"));
+    assert!(
+        remarks(&View::of(&cells))[0].starts_with("Suspect in 1 of 6 measurements: requests were sent later")
+    );
+    assert!(!conclusion(&View::of(&cells)).contains("passed"));
 }
 
 #[test]
@@ -59,7 +62,10 @@ fn each_of_several_rates_has_a_row_for_each_system() {
     let names =
         ["system|load|ops/s", "pbft|open:1000", "raft|open:1000", "pbft|open:20000", "raft|open:20000"];
     assert_begin(&rows, &names);
-    assert!(conclusion(&cells).ends_with("All 4 measurements passed the consistency check (linearizable)."));
+    assert!(
+        conclusion(&View::of(&cells))
+            .ends_with("All 4 measurements passed the consistency check (linearizable).")
+    );
 }
 
 #[test]
@@ -86,7 +92,7 @@ fn the_text_fits_any_terminal_with_a_line_for_each_system_and_no_marks() {
         (cell.validity, cell.reasons, cell.errors) = (Validity::Suspect, vec![reason], 6_170);
     }
     for terminal in (70..=200).map(Some).chain([None]) {
-        let (text, width) = (short(&cells, terminal), terminal.unwrap_or(COLUMNS).min(COLUMNS));
+        let (text, width) = (short(&View::of(&cells), terminal), terminal.unwrap_or(COLUMNS).min(COLUMNS));
         assert!(text.lines().all(|line| line.chars().count() <= width.into()), "{text}");
         assert!(text.starts_with("system") && !text.contains(['?', '*']), "{text}");
         if width == COLUMNS {
@@ -138,7 +144,7 @@ fn a_setting_is_compared_with_the_default_of_the_same_size() {
 fn the_caption_names_the_rows_and_failures_that_the_table_leaves_out() {
     let (mut cells, _) = fault_run();
     cells.push(Cell { errors: 5, ..cell_of("abd", 1, 1e4) });
-    let caption = layout(&cells, COLUMNS).unwrap().caption;
+    let caption = layout(&View::of(&cells), COLUMNS).unwrap().caption;
     assert_has(&caption, &["In all, 5 operations failed. --all has one more row."]);
     assert!(!caption.contains("No operation failed"), "{caption}");
 }

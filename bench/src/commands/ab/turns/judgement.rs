@@ -5,28 +5,27 @@
 
 use std::collections::BTreeSet;
 
+use qlab_report::internal::Quantity;
 use qlab_report::internal::{Table, Turn, TurnFigure, ratio_of_rounds, ratio_of_turns};
 use qlab_report::layout::{number, word};
-use qlab_report::ratios::Metric;
 use qlab_report::statistics::{DIFFERENCES_MAX, Estimate, percent};
 use qlab_report::{Cell, Reason, Verdict};
 use serde::Serialize;
 use serde_json::json;
 
-use super::{NAMES, means};
+use super::NAMES;
+use super::means::{self, ERROR_MAX};
 use crate::ab::ROUNDS_MIN;
 use crate::ab::round::{FAILED_SHARE_SLACK, keeps_up};
 use crate::ab::rule::{self, Answer, Change, Role, TAIL};
 use crate::common::console;
 use crate::run::follower::Offered;
 
-/// The chance that any interval misses the truth.
-pub(super) const ERROR_MAX: f64 = 0.05;
 /// Only closed loops have the first.
-const FIGURES: [(Metric, TurnFigure); 3] = [
-    (Metric::Throughput, TurnFigure::Throughput),
-    (Metric::P50, TurnFigure::P50),
-    (Metric::CpuPerOp, TurnFigure::CpuPerOp),
+const FIGURES: [(&Quantity, TurnFigure); 3] = [
+    (Quantity::THROUGHPUT, TurnFigure::Throughput),
+    (Quantity::P50, TurnFigure::P50),
+    (Quantity::CPU, TurnFigure::CpuPerOp),
 ];
 
 /// A row of the plan, as both versions have measured it.
@@ -97,7 +96,7 @@ impl Row {
         self.cells().any(|(_, cell)| cell.verdict == Verdict::Violated)
     }
 
-    fn primary_figures(&self) -> &'static [(Metric, TurnFigure)] {
+    fn primary_figures(&self) -> &'static [(&'static Quantity, TurnFigure)] {
         let is_open = self.cells().any(|(_, cell)| cell.offered_per_s.is_some());
         &FIGURES[usize::from(is_open)..]
     }
@@ -166,7 +165,7 @@ impl Row {
     }
 
     /// The change of a primary figure, as one of so many.
-    fn primary(&self, metric: Metric, figure: TurnFigure, figures: usize) -> Option<Change> {
+    fn primary(&self, metric: &Quantity, figure: TurnFigure, figures: usize) -> Option<Change> {
         let among = |figures: usize| self.change(figure, 1.0 - ERROR_MAX / figures as f64);
         Some(Change { among_all: among(figures)?, ..Change::of(metric, Role::Primary, among(1)?) })
     }
@@ -177,7 +176,7 @@ impl Row {
         let ratio = |pair: &Pair| Some(read(pair.new.as_ref()?)? / read(pair.old.as_ref()?)?);
         let ratios = self.rounds.iter().map(ratio).collect::<Option<Vec<f64>>>()?;
         let among = |rows: usize| ratio_of_rounds(&ratios, 1.0 - ERROR_MAX / rows as f64);
-        Some(Change { name, among_all: among(rows)?, ..Change::of(Metric::P99, TAIL, among(1)?) })
+        Some(Change { name, among_all: among(rows)?, ..Change::of(Quantity::P99, TAIL, among(1)?) })
     }
 }
 

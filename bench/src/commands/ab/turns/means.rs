@@ -5,8 +5,10 @@
 
 use qlab_report::statistics::{Estimate, student};
 
-use super::judgement::ERROR_MAX;
 use crate::ab::rule::{Change, MARGIN};
+
+/// The chance that any interval misses the truth.
+pub(super) const ERROR_MAX: f64 = 0.05;
 
 /// The loss that must be ruled out for `part` of `all` rows, as a logarithm. The user may want a finer `resolution`, or a coarser one.
 pub(super) fn margin(part: usize, all: usize, resolution: Option<f64>) -> f64 {

@@ -17,10 +17,10 @@ use crate::format::network::{Hardware, Network};
 use crate::format::origin::Origin;
 use crate::format::run_dir::{
     BEGUN_FILE, CELLS_FILE, COURSES_FILE, FAULTS_FILE, HLOG_FILE, MANIFEST_FILE, MEMORY_FILE, PAGE_FILE,
-    PARTIAL_SUFFIX, PLAN_FILE, RunError, SAMPLES_FILE, SLICES_FILE, TURNS_FILE, at, compressed, is_partial,
-    json_error, read_json,
+    PARTIAL_SUFFIX, PLAN_FILE, RunError, SAMPLES_FILE, SLICES_FILE, TURNS_FILE, at, changed_files,
+    compressed, is_partial, json_error, read_json,
 };
-use crate::format::validate::changed_files;
+
 use crate::{Manifest, Run, Status};
 
 pub(super) const RESUME_FILE: &str = "resume.json";

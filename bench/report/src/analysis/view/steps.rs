@@ -2,30 +2,30 @@
 
 use std::ptr;
 
-use super::capacities;
 use crate::Cell;
-use crate::format::{manifest::Summary, origin::Origin};
+use crate::View;
+use crate::format::manifest::Summary;
 
 /// The verdicts and the validity of these rows in words. A step beyond the capacity that its round found is meant to fail, so its
 /// doubts are not counted. Its verdict is.
-pub fn verdicts_in_words(cells: &[Cell]) -> String {
-    let capacities = capacities(cells);
-    let beyond: Vec<&Cell> = capacities
+pub fn verdicts_in_words(view: &View<'_>) -> String {
+    let beyond: Vec<&Cell> = view
+        .capacities()
         .iter()
         .flat_map(|capacity| &capacity.searches)
         .flat_map(|search| search.beyond.iter().copied())
         .collect();
-    let others: Vec<Cell> =
-        cells.iter().filter(|cell| !beyond.iter().any(|step| ptr::eq(*step, *cell))).cloned().collect();
-    let all = Summary::of(cells);
-    let verdicts = all.verdicts_in_words(&Origin::of(cells));
+    let others: Vec<&Cell> =
+        view.cells().filter(|cell| !beyond.iter().any(|step| ptr::eq(*step, *cell))).collect();
+    let all = Summary::of(view.cells());
+    let verdicts = all.verdicts_in_words(&view.origin);
     if beyond.is_empty() || others.is_empty() {
         return format!("{verdicts}; {}", all.validity_in_words());
     }
     format!(
         "{verdicts}; {} above the capacity; the others: {}",
         beyond.len(),
-        Summary::of(&others).validity_in_words()
+        Summary::of(others.iter().copied()).validity_in_words()
     )
 }
 
@@ -44,7 +44,7 @@ mod tests {
             doubted(searched(2_240.0, 20), Reason::LateSend),
         ];
         assert_eq!(
-            verdicts_in_words(&cells),
+            verdicts_in_words(&View::of(&cells)),
             "4 measurements: 4 linearizable; 2 above the capacity; the others: 1 SUSPECT, 1 VALID (1 MACHINE_BUSY)"
         );
     }
