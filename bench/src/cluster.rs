@@ -30,7 +30,7 @@ use qlab_host::trace::Trace;
 use qlab_products::client::{Failure, Pending, in_time};
 use qlab_products::contact::{Contact, Endpoint};
 use qlab_products::product::State;
-use qlab_report::internal::Server;
+use qlab_report::format::cell::Server;
 use qlab_report::{Cell, Durability, Interference};
 use qlab_system::Behaviour;
 use qlab_timed::effort::Effort;

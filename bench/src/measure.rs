@@ -49,8 +49,9 @@ use qlab_host::trace::Trace;
 use qlab_loadgen::recorder::Recorder;
 use qlab_loadgen::run::{Outcome, Spec};
 use qlab_os::model::SeatUsage;
-use qlab_report::capacity::{GOODPUT_MIN, Obstacle};
-use qlab_report::internal::{Prediction, Sampled};
+use qlab_report::analysis::capacity::{GOODPUT_MIN, Obstacle};
+use qlab_report::format::operations::Sampled;
+use qlab_report::format::prediction::Prediction;
 use qlab_report::{Convergence, Freshness, Interference, Verdict};
 use tokio::sync::watch;
 

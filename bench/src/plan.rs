@@ -64,7 +64,7 @@ use std::{
     time::Duration,
 };
 
-use qlab_report::place::CONFIRM;
+use qlab_report::format::place::CONFIRM;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 

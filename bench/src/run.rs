@@ -50,7 +50,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::anyhow;
-use qlab_report::internal::{Conditions, Network};
+use qlab_report::format::conditions::Conditions;
+use qlab_report::format::network::Network;
 use qlab_report::{Cell, Health, Status};
 
 use self::checkpoint::Resumed;
@@ -186,7 +187,7 @@ fn finish(
     let kept = results.finish(status, health);
     // The rows are kept even if they cannot be drawn.
     if let Ok(dir) = &kept
-        && let Err(error) = qlab_report::page::write(dir)
+        && let Err(error) = qlab_report::pages::page::write(dir)
     {
         console::note(format!("the page of the run could not be written: {error}"));
     }

@@ -115,7 +115,6 @@ pub trait Check {
     }
 
     /// The object that takes the load; `None` if that is on registers or locks.
-    #[doc(hidden)]
     fn object(&self) -> Option<Arc<dyn Object>> {
         None
     }

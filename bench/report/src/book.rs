@@ -30,14 +30,14 @@ use self::drawings::Drawings;
 use crate::format::{campaign::Campaign, files};
 use crate::pages::page;
 use crate::tables::markdown::{BlockError, Blocks};
-use crate::{Run, RunError, charts::ChartError};
+use crate::{Run, RunError};
 
 /// The front page, relative to the repository's root. It has generated blocks, like all `.md` files in the folder of results.
 const README: &str = "README.md";
 /// The folder of results, relative to the repository's root.
 pub const RESULTS: &str = "results";
 /// The folder of charts, relative to the folder of results.
-pub const CHARTS: &str = "book/charts";
+pub(crate) const CHARTS: &str = "book/charts";
 /// Why blocks or charts could not be derived.
 #[derive(Debug, thiserror::Error)]
 pub enum BookError {
@@ -62,14 +62,6 @@ pub enum BookError {
         path: PathBuf,
         /// The marker without a counterpart.
         reason: BlockError,
-    },
-    /// A chart cannot be drawn.
-    #[error("{path}: {reason}")]
-    Chart {
-        /// Path of the chart.
-        path: PathBuf,
-        /// Why it cannot be drawn.
-        reason: ChartError,
     },
     /// A block requests data that does not exist.
     #[error("{path}: block {name:?}: {reason}")]

@@ -4,17 +4,17 @@
 //! |---|---|
 //! | [`load`] | latency over offered load, with the capacity of each system |
 //! | `closed` | latency over throughput, of closed loops |
-//! | [`sweep`] | throughput or latency, and visibility, over another parameter |
-//! | [`staleness`] | stale reads over the time since the key's last write |
+//! | `sweep` | throughput or latency, and visibility, over another parameter |
+//! | `staleness` | stale reads over the time since the key's last write |
 //! | [`recovery`] | throughput and latency over time, with faults as shaded spans |
 //! | `memory` | the memory of the replicas over time |
 //! | `operations` | sampled operations over time, by kind and outcome |
-//! | [`spectrum`] | latency over percentiles |
-//! | [`stages`] | the stages of the median request and of the slowest ones |
+//! | `spectrum` | latency over percentiles |
+//! | `stages` | the stages of the median request and of the slowest ones |
 //! | [`course`] | the slowest request over time, with syncs, snapshots and elections |
-//! | [`cost`] | processor time per operation, by role |
-//! | [`effects`] | ratios with their intervals |
-//! | [`spread`] | rounds that gossip needs, over the number of nodes |
+//! | `cost` | processor time per operation, by role |
+//! | `effects` | ratios with their intervals |
+//! | `spread` | rounds that gossip needs, over the number of nodes |
 //! | `regions` | latency by the site of clients |
 //! | `overview` | the ratios and latencies of the short table |
 //! | `heat_map` | ratios in a grid of colours |
@@ -27,25 +27,25 @@ pub(crate) mod axis;
 pub(crate) mod bars;
 pub(crate) mod catalogue;
 mod closed;
-pub mod cost;
-pub mod course;
-pub mod effects;
+pub(crate) mod cost;
+pub(crate) mod course;
+pub(crate) mod effects;
 pub(crate) mod heat_map;
 mod lines;
-pub mod load;
+pub(crate) mod load;
 pub(crate) mod memory;
 mod names;
 mod operations;
 pub(crate) mod overview;
 pub(crate) mod plot;
-pub mod recovery;
+pub(crate) mod recovery;
 pub(crate) mod regions;
 pub(crate) mod sheet;
-pub mod spectrum;
-pub mod spread;
-pub mod stages;
-pub mod staleness;
-pub mod sweep;
+pub(crate) mod spectrum;
+pub(crate) mod spread;
+pub(crate) mod stages;
+pub(crate) mod staleness;
+pub(crate) mod sweep;
 pub(crate) mod totals;
 
 use std::collections::BTreeSet;
@@ -96,11 +96,6 @@ pub(crate) fn colours<'a>(systems: impl Iterator<Item = &'a str>) -> Vec<Colour>
         .map(|place| COLOURS[place.or_else(|| left.next()).expect("some colours belong to no system")])
         .collect()
 }
-
-/// Why a chart could not be drawn.
-#[derive(Debug, thiserror::Error)]
-#[error("the chart cannot be drawn: {0}")]
-pub struct ChartError(String);
 
 #[cfg(test)]
 mod tests {

@@ -1,9 +1,9 @@
 //! Whole runs with their tables and charts: for browsers, for the terminal, and as files for a paper.
 
-pub(crate) mod export;
+pub mod export;
 pub mod page;
-pub(crate) mod terminal;
-pub(crate) mod trend;
+pub mod terminal;
+pub mod trend;
 
 #[cfg(test)]
 mod tests;

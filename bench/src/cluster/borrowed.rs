@@ -27,7 +27,7 @@ use qlab_products::client::Failure;
 use qlab_products::contact::Contact;
 use qlab_products::internal::{Condition, Steward};
 use qlab_products::product::{Product, State};
-use qlab_report::internal::Server;
+use qlab_report::format::cell::Server;
 
 use self::budget::Budget;
 pub(crate) use self::budget::note_writes;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use qlab_products::contact::Contact;
 use qlab_products::internal::Reading;
-use qlab_report::internal::Server;
+use qlab_report::format::cell::Server;
 
 use super::Caller;
 use super::administration::Administration;

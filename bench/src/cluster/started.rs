@@ -11,7 +11,7 @@ use qlab_products::contact::Contact;
 use qlab_products::internal::Care;
 use qlab_products::product::{Member, Product, State};
 use qlab_report::Interference;
-use qlab_report::internal::Server;
+use qlab_report::format::cell::Server;
 use qlab_timed::effort::Effort;
 
 use super::administration::Administration;

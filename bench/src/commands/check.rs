@@ -14,7 +14,7 @@ use std::{
 use anyhow::{anyhow, ensure};
 use clap::{Args, builder::TypedValueParser};
 use qlab_checker::{Alias, Dialect, FailedCas, Finding, Model, Options, Section, Value, Verdict};
-use qlab_report::files;
+use qlab_report::format::files;
 
 use crate::common::{console, flags};
 

@@ -12,7 +12,7 @@ use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 use qlab_machines::MachineKind;
 use qlab_report::Durability;
-use qlab_report::objective::Objective;
+use qlab_report::analysis::objective::Objective;
 
 use crate::ab::AbArgs;
 use crate::agent::AgentArgs;

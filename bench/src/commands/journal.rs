@@ -5,11 +5,9 @@ use std::path::Path;
 
 use anyhow::{anyhow, bail};
 use qlab_journal::{BLOCK_BYTES, FileDisk, Flaw, FrameReport, JournalError, SegmentReport};
-use qlab_report::{
-    internal::Table,
-    layout::{Layout, number, word},
-    numbers::{ABSENT, bytes},
-};
+use qlab_report::format::numbers::{ABSENT, bytes};
+use qlab_report::tables::builder::Table;
+use qlab_report::tables::layout::{Layout, number, word};
 use serde::Serialize;
 
 use crate::common::console;

@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
-use qlab_report::internal::Quantity;
-use qlab_report::table::wrapped;
+use qlab_report::analysis::quantity::Quantity;
+use qlab_report::tables::table::wrapped;
 
 use crate::common::{console, exit};
 use crate::plan::{Draft, Plan, System};

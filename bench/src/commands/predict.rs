@@ -11,7 +11,7 @@ use std::os::unix::process::CommandExt;
 use std::time::Duration;
 
 use clap::Args;
-use qlab_report::internal::Doubled;
+use qlab_report::format::prediction::Doubled;
 
 use crate::agent::processes::{ALL_BYTES, allocator_settings};
 use crate::cli::RunArgs;

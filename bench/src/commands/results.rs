@@ -10,9 +10,15 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use qlab_report::View;
-use qlab_report::internal::{self, Disturbance, read_any};
-use qlab_report::run_dir::{MANIFEST_FILE, PARTIAL_SUFFIX, changed_files};
-use qlab_report::validate::{Inventory, validate_all};
+use qlab_report::analysis::disturbance::Disturbance;
+use qlab_report::analysis::selection;
+use qlab_report::format::run_dir::compressed;
+use qlab_report::format::run_dir::stored::read_any;
+use qlab_report::format::run_dir::{MANIFEST_FILE, PARTIAL_SUFFIX, changed_files};
+use qlab_report::format::validate::{Inventory, validate_all};
+use qlab_report::pages;
+use qlab_report::pages::{page, terminal};
+use qlab_report::tables::answer;
 use qlab_report::{Run, Status, Study, book};
 
 pub use self::compare::{CompareArgs, compare};
@@ -70,31 +76,31 @@ pub fn report(
             "{}: this run has no rows, so there is nothing to export",
             dir.display()
         );
-        let selection = match internal::select(run, only) {
+        let selection = match selection::select(run, only) {
             Ok(selection) => selection,
             Err(reason) => return Ok(exit::usage(format!("--only: {reason}"))),
         };
-        let paths = internal::export(&selection, export)?;
+        let paths = pages::export::write(&selection, export)?;
         let rows = selection.rows();
         if rows > PAGE_ROWS_MAX {
             console::note(format!(
                 "{rows} rows are too many for one page of a paper: choose some with --only"
             ));
         }
-        for path in internal::other_exports(export, &paths) {
+        for path in pages::export::others(export, &paths) {
             console::note(format!("{} is of an earlier export, and not of this run", path.display()));
         }
         print(&paths.iter().map(|path| format!("{}\n", path.display())).collect::<String>())?;
         return Ok(ExitCode::SUCCESS);
     }
     run.manifest.remarks.iter().for_each(console::note);
-    print(&internal::tables(&View::of(&run.cells), console::width()))?;
-    let page = internal::write_page(&run)?;
+    print(&terminal::tables(&View::of(&run.cells), console::width()))?;
+    let page = page::write_of(&run)?;
     print(&format!("{}\n", page.display()))?;
     if open {
         show(&page);
     }
-    internal::invalid_rows(&View::of(&run.cells)).into_iter().for_each(console::note);
+    answer::invalid_rows(&View::of(&run.cells)).into_iter().for_each(console::note);
     Ok(ExitCode::SUCCESS)
 }
 
@@ -146,7 +152,7 @@ fn with_runs(dir: &Path, command: fn(&[Run]) -> anyhow::Result<ExitCode>) -> any
 /// Compresses the runs of a folder.
 pub(crate) fn compress(dir: &Path) -> anyhow::Result<ExitCode> {
     with_runs(dir, |runs| {
-        let files = runs.iter().map(internal::compress).sum::<Result<usize, _>>()?;
+        let files = runs.iter().map(compressed::compress).sum::<Result<usize, _>>()?;
         print(&format!("{} runs, {files} files compressed\n", runs.len()))?;
         Ok(ExitCode::SUCCESS)
     })

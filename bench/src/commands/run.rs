@@ -7,8 +7,14 @@ use anyhow::{Context, bail, ensure};
 use clap::parser::ValueSource;
 use clap::{CommandFactory, Parser};
 use qlab_report::View;
-use qlab_report::page::PAGE_FILE;
-use qlab_report::{Output, internal};
+use qlab_report::format::network::Hardware;
+use qlab_report::pages::page::PAGE_FILE;
+use qlab_report::pages::terminal;
+use qlab_report::tables::groups::Sweep;
+use qlab_report::tables::ratio_list::ListedRatio;
+use qlab_report::tables::what_if::WhatIf;
+use qlab_report::tables::{ratio_list, what_if};
+use qlab_report::{Output, tables};
 use serde::Serialize;
 
 use super::{predict, results};
@@ -51,12 +57,12 @@ struct Request {
 struct Printed<'a> {
     #[serde(flatten)]
     output: Output,
-    ratios: Vec<internal::ListedRatio>,
+    ratios: Vec<ListedRatio>,
     capacities: serde_json::Value,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    what_if: Vec<internal::WhatIf>,
+    what_if: Vec<WhatIf>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    best_groups: Vec<internal::Sweep>,
+    best_groups: Vec<Sweep>,
     #[serde(skip_serializing_if = "Option::is_none")]
     precision: Option<run::rounds::Precision>,
     /// Absent if the plan has no objectives.
@@ -176,8 +182,7 @@ impl Request {
         let mut network = reach::check(&agents, &mut plan)?;
         if let Some(resumed) = &resumed {
             let (manifest, first) = (run::manifest::machines(&plan, &agents, out), resumed.hardware());
-            if let Some(change) =
-                (internal::Hardware { manifest: &manifest, network: network.as_ref() }).change(&first)
+            if let Some(change) = (Hardware { manifest: &manifest, network: network.as_ref() }).change(&first)
             {
                 return Ok(exit::usage(format!("the run cannot continue on {change}")));
             }
@@ -213,18 +218,18 @@ fn present(args: &RunArgs, plan: &Plan, summary: &Summary) -> anyhow::Result<Exi
         let slo_misses = plan.has_slo().then_some(&summary.misses[..]);
         serde_json::to_string(&Printed {
             output,
-            ratios: internal::ratios(&View::of(&summary.cells)),
-            capacities: serde_json::to_value(internal::capacities(&View::of(&summary.cells)))?,
-            what_if: internal::gains(&View::of(&summary.cells)),
-            best_groups: internal::sweeps(&View::of(&summary.cells)),
+            ratios: ratio_list::ratios(&View::of(&summary.cells)),
+            capacities: serde_json::to_value(tables::capacity::listed(&View::of(&summary.cells)))?,
+            what_if: what_if::gains(&View::of(&summary.cells)),
+            best_groups: tables::groups::sweeps(&View::of(&summary.cells)),
             precision: summary.precision,
             slo_misses,
             untested: &ending.untested,
         })? + "\n"
     } else if args.measurement.all {
-        format!("{}{}\n", internal::tables(&View::of(&summary.cells), console::width()), page.display())
+        format!("{}{}\n", terminal::tables(&View::of(&summary.cells), console::width()), page.display())
     } else {
-        let short = internal::short(&View::of(&summary.cells), console::width());
+        let short = terminal::short(&View::of(&summary.cells), console::width());
         format!(
             "{short}The report has charts. For the full tables, pass its path to qlab report:\n{}\n",
             page.display()

@@ -15,7 +15,9 @@ use qlab_engine::scenario::{self, ScenarioError};
 use qlab_engine::{Choice, Outcome, Schedule, Summary, Worlds, cut_down};
 use qlab_machines::MachineKind;
 use qlab_node::entry::Entry;
-use qlab_report::{Campaign, Code, campaign, numbers, utc};
+use qlab_report::format::campaign;
+use qlab_report::format::{numbers, utc};
+use qlab_report::{Campaign, Code};
 use qlab_system::Keys;
 
 use crate::common::clock::{Stopwatch, milliseconds};
@@ -258,7 +260,7 @@ fn run_scenario(path: &Path, args: &SimArgs) -> Result<Report, SimError> {
     match performance.difference {
         None => report("every invariant and every expectation holds", true),
         Some(_) if args.rewrite => {
-            qlab_report::files::rewrite(path, &performance.rewritten)
+            qlab_report::format::files::rewrite(path, &performance.rewritten)
                 .map_err(|error| anyhow::anyhow!(named(&error)))?;
             report("rewritten", true)
         }
@@ -416,7 +418,10 @@ fn record(
 
 fn as_text(campaign: &Campaign) -> String {
     let per_s = |of: u64| numbers::count(of as f64 * 1_000.0 / campaign.elapsed_ms.max(1) as f64);
-    let tables = [campaign::coverage(campaign), campaign::overview(&[campaign])];
+    let tables = [
+        qlab_report::tables::campaign::coverage(campaign),
+        qlab_report::tables::campaign::overview(&[campaign]),
+    ];
     let tables = tables.map(|layout| console::table(&layout)).join("\n");
     let hours = campaign.simulated_hours() * 3_600_000.0 / campaign.elapsed_ms.max(1) as f64;
     format!(

@@ -16,8 +16,9 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::Args;
-use qlab_report::study::{FORMAT, Findings};
-use qlab_report::{Study, utc};
+use qlab_report::Study;
+use qlab_report::format::study::{FORMAT, Findings};
+use qlab_report::format::utc;
 use qlab_timed::studies::{causality, converged, payload_costs, payloads};
 use serde_json::Value;
 

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use qlab_report::numbers::{ABSENT, bytes, count, nanoseconds};
+use qlab_report::format::numbers::{ABSENT, bytes, count, nanoseconds};
 use qlab_timed::calibration::{self, DiskTime, Found, Work};
 use serde::{Deserialize, Serialize};
 

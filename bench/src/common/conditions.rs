@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use qlab_report::internal::Probed;
+use qlab_report::format::conditions::Probed;
 use qlab_timed::probes;
 
 use super::child;

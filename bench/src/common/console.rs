@@ -6,8 +6,8 @@ use std::os::fd::AsFd;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use qlab_report::layout::Layout;
-use qlab_report::table;
+use qlab_report::tables::layout::Layout;
+use qlab_report::tables::table;
 
 /// Prints a line on standard error, beside the results.
 pub fn note(line: impl Display) {

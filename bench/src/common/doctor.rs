@@ -5,12 +5,10 @@
 use std::io;
 use std::path::Path;
 
-use qlab_report::{
-    Machine, Quantiles,
-    internal::SYNC_NS_MIN,
-    layout::{Entry, Layout, word},
-    numbers::{bytes, nanoseconds},
-};
+use qlab_report::format::conditions::SYNC_NS_MIN;
+use qlab_report::format::numbers::{bytes, nanoseconds};
+use qlab_report::tables::layout::{Entry, Layout, word};
+use qlab_report::{Machine, Quantiles};
 use qlab_timed::{echo, probes};
 use qlab_transport::SOCKET_BUFFER_BYTES;
 use serde::{Deserialize, Serialize};

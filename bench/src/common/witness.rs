@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
-use qlab_report::internal::Noise;
+use qlab_report::format::turn::Noise;
 
 use super::cgroups::Cgroups;
 use super::clock::Stopwatch;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
-use qlab_report::internal::{Network, NetworkHost};
-use qlab_report::numbers::nanoseconds;
+use qlab_report::format::network::{Network, NetworkHost};
+use qlab_report::format::numbers::nanoseconds;
 
 use super::{Agent, Dialogue};
 use crate::agent::paths::{self, Destination, Path};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use qlab_report::internal::Busiest;
+use qlab_report::format::groups::Busiest;
 
 use super::Measurement;
 use crate::cluster::used::Used;

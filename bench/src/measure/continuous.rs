@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use qlab_report::internal::Turn;
-use qlab_report::numbers::{count, nanoseconds};
+use qlab_report::format::numbers::{count, nanoseconds};
+use qlab_report::format::turn::Turn;
 
 /// The length of that window is the planned one, within these limits.
 const LENGTH_MIN: Duration = Duration::from_secs(2);

@@ -11,8 +11,8 @@ use qlab_loadgen::answers::Answers;
 use qlab_loadgen::internal::Silence;
 use qlab_loadgen::recorder::{Recorder, Slice};
 use qlab_loadgen::window::Window;
-use qlab_report::internal::{DEGRADED_SHARE, Recovery};
-use qlab_report::quantiles::is_known;
+use qlab_report::format::quantiles::is_known;
+use qlab_report::format::recovery::{DEGRADED_SHARE, Recovery};
 use qlab_report::{FaultEffect, OUTAGE, OVERLOAD_KIND};
 
 pub use self::promptness::Loop;

@@ -11,7 +11,7 @@ use qlab_loadgen::internal::{Check, Tally};
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::Recorder;
 use qlab_report::Verdict;
-use qlab_report::numbers::nanoseconds;
+use qlab_report::format::numbers::nanoseconds;
 
 use crate::plan::Point;
 use crate::workloads::verdict::Judgement;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use qlab_machines::MachineKind;
 use qlab_os::model::Hardware;
 use qlab_report::Durability;
-use qlab_report::internal::Doubled;
+use qlab_report::format::prediction::Doubled;
 use qlab_system::formulas::{Cost, Places};
 use qlab_system::{About, Formulas};
 

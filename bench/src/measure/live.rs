@@ -13,7 +13,7 @@ use std::ops::Range;
 
 use indicatif::ProgressBar;
 use qlab_loadgen::recorder::Progress;
-use qlab_report::numbers::{count, nanoseconds};
+use qlab_report::format::numbers::{count, nanoseconds};
 
 use self::picture::{SECONDS_SHOWN, picture};
 use self::screen::{Screen, Update};

@@ -6,9 +6,12 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::mix::Class;
-use qlab_report::internal::{MemoryReading, Prediction, Sample, Server};
-use qlab_report::quantiles::{is_known, samples};
-use qlab_report::tail::Course;
+use qlab_report::format::cell::Server;
+use qlab_report::format::course::Course;
+use qlab_report::format::memory::MemoryReading;
+use qlab_report::format::operations::Sample;
+use qlab_report::format::prediction::Prediction;
+use qlab_report::format::quantiles::{is_known, samples};
 use qlab_report::{
     Cell, Convergence, CpuByRole, FaultEffect, Freshness, LatencyKind, LatencyRecord, Quantiles, Slice,
     Verdict,
@@ -98,7 +101,7 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     }
     if cell.failed() > 0 {
         let slices = slices(&cell, measured);
-        qlab_report::faults::count_failures(&mut cell, &slices);
+        qlab_report::format::faults::count_failures(&mut cell, &slices);
     }
     cell
 }

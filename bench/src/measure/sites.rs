@@ -8,8 +8,8 @@ use qlab_loadgen::internal::Silence;
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::Recorder;
 use qlab_report::Quantiles;
-use qlab_report::internal::{AtSite, SiteLoss};
-use qlab_report::quantiles::samples;
+use qlab_report::format::by_site::{AtSite, SiteLoss};
+use qlab_report::format::quantiles::samples;
 
 use super::Measurement;
 use super::expected::{expected_at, expected_without};

@@ -15,8 +15,9 @@ use hdrhistogram::Histogram;
 use qlab_host::trace::{Passage, Trace as ReplicaTrace};
 use qlab_loadgen::trace::{Exchange, PARTS, Trace as GeneratorTrace};
 use qlab_loadgen::window::Window;
-use qlab_report::quantiles::is_known;
-use qlab_report::tail::{Cause, Course, Mark, MarkKind, ReplicaTimes, Shares, Stages, Tail};
+use qlab_report::format::course::{Course, Mark, MarkKind, ReplicaTimes};
+use qlab_report::format::quantiles::is_known;
+use qlab_report::format::tail::{Cause, Shares, Stages, Tail};
 use qlab_trace::{CommandId, StallKind};
 
 use self::causes::{Cluster, Timeline, Way};

@@ -14,7 +14,8 @@ use anyhow::{Context, bail, ensure};
 use qlab_loadgen::clock::{monotonic_ns, nanoseconds};
 use qlab_loadgen::internal::{Glance, Joined, Offer, Taken};
 use qlab_loadgen::run::{Moment, Spec};
-use qlab_report::internal::{Noise, Server, Turn};
+use qlab_report::format::cell::Server;
+use qlab_report::format::turn::{Noise, Turn};
 use serde::{Deserialize, Serialize};
 
 use self::deferred::Deferred;

@@ -12,10 +12,11 @@ mod silence;
 use std::time::Duration;
 
 use qlab_loadgen::recorder::{Recorder, Slice};
-use qlab_report::capacity::GOODPUT_MIN;
-use qlab_report::internal::{Turn, noise_share};
-use qlab_report::numbers::nanoseconds;
-use qlab_report::quantiles::samples;
+use qlab_report::analysis::capacity::GOODPUT_MIN;
+use qlab_report::analysis::disturbance::noise_share;
+use qlab_report::format::numbers::nanoseconds;
+use qlab_report::format::quantiles::samples;
+use qlab_report::format::turn::Turn;
 use qlab_report::{Cell, FaultEffect, Reason, Validity, Verdict};
 
 use crate::common::processors::FOREIGN_SHARE_MAX;
@@ -409,7 +410,7 @@ mod tests {
             silent.window.turns = Some(window::Turns { all, ..Default::default() });
             validity(&Facts { is_open_loop: false, ..facts(&silent) }).1.contains(&Reason::Silence)
         };
-        let noise = Some(qlab_report::internal::Noise::Hypervisor);
+        let noise = Some(qlab_report::format::turn::Noise::Hypervisor);
         assert_eq!(
             [is_doubted(None, None), is_doubted(None, noise), is_doubted(noise, None)],
             [true, true, false]

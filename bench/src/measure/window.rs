@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use qlab_loadgen::run::Spec;
-use qlab_report::internal::{Server, Turn};
+use qlab_report::format::cell::Server;
+use qlab_report::format::turn::Turn;
 
 use super::continuous::Disagreement;
 use super::generators::{Generators, Loaded, drive, idle};

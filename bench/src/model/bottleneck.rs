@@ -12,8 +12,8 @@
 use std::ops::Range;
 
 use qlab_os::model::{Disk, Hardware, SeatUsage};
-use qlab_report::internal::{Bottleneck, Prediction, ReplicaUse, Resource};
-use qlab_report::numbers::{bytes, count};
+use qlab_report::format::numbers::{bytes, count};
+use qlab_report::format::prediction::{Bottleneck, Prediction, ReplicaUse, Resource};
 
 use super::machine::bits;
 

@@ -1,7 +1,7 @@
 //! A cluster in which all machines have twice as much of one resource.
 
 use qlab_os::model::Hardware;
-use qlab_report::internal::Doubled;
+use qlab_report::format::prediction::Doubled;
 
 pub(super) fn double(hardware: &mut Hardware, resource: Doubled) {
     let Hardware { core_speeds, elastic_cores, links, disks, seats, site_delays_ns, costs, .. } = hardware;

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use qlab_report::manifest::FLAGS;
+use qlab_report::format::manifest::FLAGS;
 
 use self::expansion::{SIZES, Surroundings};
 use self::reader::Reader;

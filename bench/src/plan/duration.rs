@@ -155,7 +155,7 @@ mod tests {
     use std::path::Path;
 
     use qlab_report::Run;
-    use qlab_report::internal::limiting_share;
+    use qlab_report::format::congestion::limiting_share;
 
     use crate::plan::Draft;
 

@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use qlab_report::internal::Network;
-use qlab_report::numbers::nanoseconds;
+use qlab_report::format::network::Network;
+use qlab_report::format::numbers::nanoseconds;
 
 use super::distances::site_name;
 use super::{ClientSite, Distances, Placement, Plan, Point, Subject, notes};
@@ -214,7 +214,7 @@ fn whole_ms(time: Duration) -> Duration {
 
 #[cfg(test)]
 mod tests {
-    use qlab_report::internal::NetworkHost;
+    use qlab_report::format::network::NetworkHost;
 
     use super::*;
     use crate::plan::Draft;

@@ -3,7 +3,7 @@
 use std::{fmt, str::FromStr};
 
 use qlab_loadgen::arrivals::{Load as Offered, Spacing};
-use qlab_report::objective::Objective;
+use qlab_report::analysis::objective::Objective;
 
 /// Highest share of another cell's throughput that can be offered, in percent.
 const PERCENT_MAX: f64 = 200.0;

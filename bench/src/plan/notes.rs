@@ -1,6 +1,6 @@
 //! Notes on parameters that do not have the effect which their values suggest, and on the timeouts that sites set.
 
-use qlab_report::numbers::nanoseconds;
+use qlab_report::format::numbers::nanoseconds;
 
 use super::Point;
 

@@ -9,7 +9,7 @@ use qlab_loadgen::history::KEY_BYTES;
 use qlab_machines::kv::{ENTRY_BYTES, STORE_BYTES_MAX};
 use qlab_parts::images::log_between_images;
 use qlab_quorum::dynamo::SIBLINGS_BYTES_MAX;
-use qlab_report::numbers::{bytes, count};
+use qlab_report::format::numbers::{bytes, count};
 use qlab_system::Keys;
 use qlab_system::distance::PATH_BYTES_PER_MS;
 

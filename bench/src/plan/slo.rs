@@ -10,12 +10,13 @@ use hdrhistogram::Histogram;
 use qlab_input::{ValueError, count, duration, rate, share, size, written_duration, written_number};
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::{ClassRecord, LATENCY_NS_MAX, Recorder};
-use qlab_report::internal::{Better, Quantity};
-use qlab_report::metrics::Unit;
-use qlab_report::numbers::nanoseconds;
-use qlab_report::objective::Objective;
-use qlab_report::quantiles::samples;
-use qlab_report::{Cell, capacity::Capacity};
+use qlab_report::Cell;
+use qlab_report::analysis::capacity::Capacity;
+use qlab_report::analysis::objective::Objective;
+use qlab_report::analysis::quantity::{Better, Quantity};
+use qlab_report::format::metrics::Unit;
+use qlab_report::format::numbers::nanoseconds;
+use qlab_report::format::quantiles::samples;
 
 /// Where an operation without an answer sorts among response times: after the longest that can be recorded.
 const UNANSWERED_NS: u64 = 2 * LATENCY_NS_MAX;

@@ -5,8 +5,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use qlab_report::internal::{Hardware, Origin, Unfinished};
-use qlab_report::run_dir::PLAN_FILE;
+use qlab_report::format::network::Hardware;
+use qlab_report::format::origin::Origin;
+use qlab_report::format::run_dir::PLAN_FILE;
+use qlab_report::format::run_dir::writer::resume::Unfinished;
 use serde::{Deserialize, Serialize};
 
 use super::programs;

@@ -8,7 +8,7 @@ use anyhow::Context;
 use qlab_loadgen::recorder::Recorder;
 use qlab_loadgen::window::Window;
 use qlab_report::Verdict;
-use qlab_report::numbers::nanoseconds;
+use qlab_report::format::numbers::nanoseconds;
 
 use super::cycles::Dealer;
 use super::job::{Job, Measured, Row};

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use qlab_report::internal::Noise;
+use qlab_report::format::turn::Noise;
 use rand::SeedableRng;
 use rand_pcg::Pcg64;
 

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use qlab_report::View;
-use qlab_report::capacity::capacities;
-use qlab_report::{Cell, FaultEffect, Verdict, internal};
+use qlab_report::analysis::capacity::capacities;
+use qlab_report::tables::answer;
+use qlab_report::{Cell, FaultEffect, Verdict, format};
 
 use super::Summary;
 use crate::common::exit::{FAILED, UNKNOWN};
@@ -49,7 +50,7 @@ impl Ending {
                 [only] => Some(format!("an SLO is missed: {only}")),
                 [first, ..] => Some(format!("SLOs are missed {} times, first: {first}", misses.len())),
             },
-            internal::invalid_rows(&View::of(cells)),
+            answer::invalid_rows(&View::of(cells)),
             untested.first().filter(|_| !interrupted).map(|first| match untested.len() {
                 1 => format!("not everything was tested: {first}"),
                 count => format!("not everything was tested; the first of {count} cases: {first}"),
@@ -73,7 +74,7 @@ fn interruption(plan: &Plan, cells: &[Cell]) -> String {
 /// The faults of a measurement about which its row says nothing, in words.
 pub(super) fn idle_faults(point: &Point, row: &Cell) -> Vec<String> {
     let reason = |(fault, effect): (&Fault, &FaultEffect)| {
-        if !internal::has_struck(effect, row) {
+        if !format::faults::has_struck(effect, row) {
             return Some(format!(
                 "{fault} never struck, because it had no victim, other faults had already stopped or cut off its victim, or the host stood still"
             ));

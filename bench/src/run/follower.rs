@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use qlab_report::internal::Turn;
+use qlab_report::format::turn::Turn;
 use serde::{Deserialize, Serialize};
 
 use super::clusters::Clusters;

@@ -4,8 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use qlab_loadgen::recorder::Recorder;
-use qlab_report::internal::{MemoryReading, Sample};
-use qlab_report::tail::Course;
+use qlab_report::format::course::Course;
+use qlab_report::format::memory::MemoryReading;
+use qlab_report::format::operations::Sample;
 use qlab_report::{Cell, CellKey, LatencyRecord, Slice, Validity, Verdict};
 use qlab_transport::internal::Tuning;
 

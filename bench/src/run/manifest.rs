@@ -3,9 +3,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use qlab_report::internal::Conditions;
-use qlab_report::manifest::{FORMAT, Host};
-use qlab_report::{Design, EchoCosts, Health, Manifest, Status, utc};
+use qlab_report::format::conditions::Conditions;
+use qlab_report::format::manifest::{FORMAT, Host};
+use qlab_report::format::utc;
+use qlab_report::{Design, EchoCosts, Health, Manifest, Status};
 
 use crate::common::clock::milliseconds;
 use crate::common::{code, conditions, echo, machine};

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use qlab_report::layout::{Layout, number, word};
-use qlab_report::numbers::{bytes, count};
+use qlab_report::format::numbers::{bytes, count};
+use qlab_report::tables::layout::{Layout, number, word};
 use rustix::fs::{Access, access};
 use serde_json::json;
 
@@ -192,7 +192,7 @@ fn unless_running<'a>(point: &Point, planned: &'a str) -> &'a str {
     if point.running.is_some() { "unknown" } else { planned }
 }
 
-fn row(point: &Point) -> Vec<qlab_report::layout::Entry> {
+fn row(point: &Point) -> Vec<qlab_report::tables::layout::Entry> {
     let shown = |key, text: String| if point.has(key) { text } else { String::new() };
     let switches = point.all_switches().into_iter().map(|(name, value)| format!("{name}={value}"));
     let faults = (!point.faults.is_empty()).then(|| point.faults.to_string());

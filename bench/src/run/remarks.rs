@@ -4,9 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use qlab_report::internal::{Conditions, Probed, limiting_share};
-use qlab_report::numbers::{bytes, nanoseconds};
-use qlab_report::objective::Objective;
+use qlab_report::analysis::objective::Objective;
+use qlab_report::format::conditions::{Conditions, Probed};
+use qlab_report::format::congestion::limiting_share;
+use qlab_report::format::numbers::{bytes, nanoseconds};
 use qlab_report::{Cell, Durability, Health, Limits, Machine, Reason};
 use qlab_transport::SOCKET_BUFFER_BYTES;
 use qlab_transport::internal::{Congestion, Tuning};

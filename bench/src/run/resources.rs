@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{bail, ensure};
 use qlab_report::Durability;
-use qlab_report::numbers::bytes;
+use qlab_report::format::numbers::bytes;
 
 use crate::common::resources::Resources;
 use crate::hosts::Agent;

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use indicatif::ProgressBar;
-use qlab_report::internal::{Conditions, Mark, Origin};
+use qlab_report::format::conditions::Conditions;
+use qlab_report::format::origin::Origin;
+use qlab_report::format::run_dir::writer::resume::Mark;
 use qlab_report::{Cell, CellKey, Health, Manifest, Reason, RunWriter, Status, Verdict};
 
 use super::checkpoint::{CLUSTER_FILE, Carried, Resumed, Start, State};

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use qlab_report::Cell;
 use qlab_report::View;
-use qlab_report::place::Step;
-use qlab_report::{Cell, internal};
+use qlab_report::format::place::Step;
+use qlab_report::tables::ratio_list;
 use serde::Serialize;
 
 use super::job::{Job, Row};
@@ -88,8 +89,8 @@ impl<'a, 'p> Runner<'a, 'p> {
         let (Plan { rounds, precision, max_time, .. }, cells) = (self.plan, self.results.cells());
         self.precision = precision.map(|wanted| Precision {
             wanted,
-            reached: internal::reach(&View::of(cells)),
-            is_met: internal::is_precise(&View::of(cells), wanted),
+            reached: ratio_list::reach(&View::of(cells)),
+            is_met: ratio_list::is_precise(&View::of(cells), wanted),
         });
         let is_done = round >= *rounds && self.precision.is_none_or(|precision| precision.is_met);
         if !is_done && max_time.is_none_or(|most| self.results.elapsed() + took <= most) {

@@ -17,7 +17,8 @@
 //! After a gentle round in which no rate passed, the next begins at the lowest rate, 100 per second. No overload follows a lost leader.
 
 use qlab_report::Cell;
-use qlab_report::capacity::{Objective, Obstacle};
+use qlab_report::analysis::capacity::Obstacle;
+use qlab_report::analysis::objective::Objective;
 
 use crate::plan::RATE_PER_S_MIN;
 

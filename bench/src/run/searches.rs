@@ -58,7 +58,7 @@ impl Runner<'_, '_> {
 
     /// Checks the bounds of the capacities.
     pub(super) fn conclude_searches(&mut self) {
-        let found = qlab_report::capacity::capacities(self.results.cells());
+        let found = qlab_report::analysis::capacity::capacities(self.results.cells());
         let mut misses = Vec::new();
         for Point { cell, system, slo, .. } in &self.plan.points {
             let own = found.iter().find(|it| it.cell == *cell && it.system == system.to_string());

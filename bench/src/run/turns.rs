@@ -12,8 +12,8 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, ensure};
 use indicatif::ProgressBar;
 use qlab_report::Verdict;
-use qlab_report::internal::{Noise, Turn};
-use qlab_report::numbers::{count, nanoseconds};
+use qlab_report::format::numbers::{count, nanoseconds};
+use qlab_report::format::turn::{Noise, Turn};
 
 use super::clusters::Clusters;
 use super::cycles::Table;

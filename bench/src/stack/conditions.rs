@@ -5,7 +5,7 @@ use std::time::Duration;
 use qlab_gossip::GossipStore;
 use qlab_kernel::Protocol;
 use qlab_loadgen::keys::{KeyDistribution, YCSB_SKEW};
-use qlab_report::numbers::bytes;
+use qlab_report::format::numbers::bytes;
 use qlab_system::Options;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;

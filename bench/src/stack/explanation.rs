@@ -1,7 +1,7 @@
 //! The run that has broken a law, in a few lines.
 
 use qlab_os::model::census::{Period, Sample};
-use qlab_report::numbers::{bytes, count};
+use qlab_report::format::numbers::{bytes, count};
 
 use super::numbers::{percent, seconds};
 use super::observer::Stage;

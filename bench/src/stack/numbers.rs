@@ -9,5 +9,5 @@ pub(super) fn percent(share: f64) -> String {
 }
 
 pub(super) fn seconds(time: Duration) -> String {
-    qlab_report::numbers::nanoseconds(time.as_nanos() as f64)
+    qlab_report::format::numbers::nanoseconds(time.as_nanos() as f64)
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use qlab_loadgen::run::Outcome;
-use qlab_report::numbers::nanoseconds;
+use qlab_report::format::numbers::nanoseconds;
 pub use qlab_timed::program::{Clients, Program, Requests};
 
 use super::verdict::Judgement;

@@ -2,10 +2,8 @@
 
 #![forbid(unsafe_code)]
 
-#[doc(hidden)]
 pub mod histograms;
 pub mod spread;
-#[doc(hidden)]
 pub mod student;
 
 use std::ops::RangeInclusive;

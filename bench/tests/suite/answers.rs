@@ -5,9 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::{fmt::Debug, fs, ops::RangeBounds, path::PathBuf};
 
-use qlab_report::{
-    Campaign, Cell, Run, Study, Validity, Verdict, internal::Disturbance, run_dir::run_dirs, spread::Spread,
-};
+use qlab_report::analysis::disturbance::Disturbance;
+use qlab_report::format::run_dir::run_dirs;
+use qlab_report::spread::Spread;
+use qlab_report::{Campaign, Cell, Run, Study, Validity, Verdict};
 
 use crate::{entries, in_repository};
 

@@ -5,7 +5,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 
 use qlab_report::Run;
 use qlab_report::View;
-use qlab_report::internal::short;
+use qlab_report::pages::terminal::short;
 
 use crate::{End, entries, in_repository, printed_in, shell, temp_dir};
 

@@ -3,7 +3,7 @@
 use std::fs;
 
 use laboratory::plan::{Draft, Plan, Point};
-use qlab_report::manifest::FORMAT;
+use qlab_report::format::manifest::FORMAT;
 use qlab_report::{Cell, FaultEffect, Health, Manifest, Quantiles, RunWriter, Status, Validity, Verdict};
 use tempfile::TempDir;
 

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use qlab_report::Run;
-use qlab_report::comparison::compare;
-use qlab_report::internal::{Conclusion, conclusion, text};
+use qlab_report::analysis::comparison::compare;
+use qlab_report::tables::comparison::{Conclusion, conclusion, text};
 
 use crate::{End, entries, in_repository, printed_in, qlab_in, shell, temp_dir};
 

@@ -9,8 +9,8 @@ use std::process::Command;
 use std::sync::LazyLock;
 use std::time::SystemTime;
 
-use qlab_report::internal::Network;
-use qlab_report::validate::validate;
+use qlab_report::format::network::Network;
+use qlab_report::format::validate::validate;
 use qlab_report::{Run, Verdict};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 

@@ -60,7 +60,7 @@ use std::time::Duration;
 use laboratory::cluster::fleet::FleetSpec;
 use qlab_machines::MachineKind;
 use qlab_report::Cell;
-use qlab_report::validate::validate;
+use qlab_report::format::validate::validate;
 use serde_json::Value;
 use tempfile::TempDir;
 

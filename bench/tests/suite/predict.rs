@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use laboratory::plan::System;
-use qlab_report::validate::validate;
+use qlab_report::format::validate::validate;
 use serde_json::Value;
 
 use crate::{End, Ended, cells, in_repository, list, printed_in, qlab, qlab_in, run_dir, stored, temp_dir};

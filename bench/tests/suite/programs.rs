@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use qlab_report::validate::validate;
+use qlab_report::format::validate::validate;
 
 use crate::{
     End, Ended, cells, entries, in_repository, processes_of, qlab, qlab_in, row, run, run_dir, stored,

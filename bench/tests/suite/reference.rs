@@ -7,10 +7,10 @@ use std::fs;
 
 use laboratory::cli::manual;
 use laboratory::plan::{Draft, Kind, PLAN_KEYS, Plan, Point, System, flag};
-use qlab_report::internal::Quantity;
-use qlab_report::layout::on_one_line;
-use qlab_report::markdown::Blocks;
-use qlab_report::{columns, metrics};
+use qlab_report::analysis::quantity::Quantity;
+use qlab_report::format::{columns, metrics};
+use qlab_report::tables::layout::on_one_line;
+use qlab_report::tables::markdown::Blocks;
 
 use self::source::Source;
 use crate::in_repository;

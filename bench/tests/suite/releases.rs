@@ -35,7 +35,7 @@ use qlab_kernel::{Lsn, NodeId, NodeSet, Seat};
 use qlab_machines::{Application, MachineKind};
 use qlab_node::{systems, with_system};
 use qlab_report::View;
-use qlab_report::manifest::FORMAT;
+use qlab_report::format::manifest::FORMAT;
 use qlab_report::{Run, Study};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -413,7 +413,8 @@ fn stored_figures_are_read_as_they_were_printed() {
 fn stored_turns_give_ratios_within_their_cycles() {
     let runs = Run::read_all(&stored("later").join("results")).unwrap();
     let run = runs.iter().find(|run| run.dir.join("turns.csv").exists()).unwrap();
-    let ratios = serde_json::to_value(qlab_report::internal::ratios(&View::of(&run.cells))).unwrap();
+    let ratios =
+        serde_json::to_value(qlab_report::tables::ratio_list::ratios(&View::of(&run.cells))).unwrap();
     assert!(ratios[0]["cycles"] == 8 && ratios[0]["interval_from"] == "rounds", "{ratios}");
 }
 
@@ -424,7 +425,7 @@ fn a_stored_sweep_has_its_groups_and_earlier_runs_have_one() {
         .chain(["later"])
         .flat_map(|it| Run::read_all(&stored(it).join("results")).unwrap())
     {
-        let tables = qlab_report::internal::tables(&View::of(&run.cells), None);
+        let tables = qlab_report::pages::terminal::tables(&View::of(&run.cells), None);
         assert_eq!(
             tables.contains("no order between groups"),
             run.manifest.command.contains("--groups"),
@@ -441,13 +442,14 @@ fn a_stored_sweep_has_its_groups_and_earlier_runs_have_one() {
 fn a_stored_cluster_has_its_sites_round_trips_and_key() {
     let runs = Run::read_all(&stored("later").join("results")).unwrap();
     let run = runs.iter().find(|run| !run.manifest.hosts.is_empty()).unwrap();
-    let network = qlab_report::internal::Network::read(&run.dir).unwrap().unwrap();
+    let network = qlab_report::format::network::Network::read(&run.dir).unwrap().unwrap();
     let tokyo = &network.hosts[2];
     assert_eq!(
         (tokyo.site.as_deref(), tokyo.mtus[0], network.round_trip(2, 1).as_millis()),
         (Some("tokyo"), Some(1500), 230)
     );
-    let hardware = qlab_report::internal::Hardware { manifest: &run.manifest, network: Some(&network) };
+    let hardware =
+        qlab_report::format::network::Hardware { manifest: &run.manifest, network: Some(&network) };
     assert_eq!(hardware.key(), run.manifest.machine_key);
 }
 
@@ -456,7 +458,7 @@ fn a_stored_model_repeats_its_run_and_stored_doubled_rows_give_their_gains() {
     let runs = Run::read_all(&stored("later").join("results")).unwrap();
     let run =
         runs.iter().find(|run| run.dir.join("cluster.toml").exists() && run.manifest.format == 10).unwrap();
-    let gains = serde_json::to_value(qlab_report::internal::gains(&View::of(&run.cells))).unwrap();
+    let gains = serde_json::to_value(qlab_report::tables::what_if::gains(&View::of(&run.cells))).unwrap();
     assert!(gains[0]["factors"]["nearness"].as_f64() > Some(1.8), "{gains}");
     let (out, file) = (temp_dir(), run.dir.join("cluster.toml"));
     let flags = format!("predict '{}' --cluster '{}'", run.dir.join("plan.toml").display(), file.display());

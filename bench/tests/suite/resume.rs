@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use qlab_report::validate::validate;
+use qlab_report::format::validate::validate;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 

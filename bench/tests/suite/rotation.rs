@@ -1,7 +1,8 @@
 //! Whole runs of Jolteon, whose replicas lead in turn.
 
+use qlab_report::Output;
 use qlab_report::View;
-use qlab_report::{Output, internal::tables};
+use qlab_report::pages::terminal::tables;
 use qlab_system::Behaviour;
 use serde_json::Value;
 

@@ -143,7 +143,8 @@ pub(crate) fn expect_fastest(arguments: &str, range_ms: std::ops::Range<u64>) ->
     let fastest = |_| {
         let out = temp_dir();
         let mut printed = run(arguments, out.path());
-        let records = qlab_report::hlog::read_hlog(stored(&printed, "latency.hlog").as_bytes()).unwrap();
+        let records =
+            qlab_report::format::hlog::read_hlog(stored(&printed, "latency.hlog").as_bytes()).unwrap();
         let responses = records.iter().find(|record| record.kind == LatencyKind::Response).unwrap();
         let fastest_ms = responses.histogram.min() / 1_000_000;
         assert!(fastest_ms >= range_ms.start, "{fastest_ms} ms: {printed}");
@@ -182,7 +183,7 @@ fn expect_measured_rows_after(wanted: Signal) {
     assert_eq!(runs.len(), 1);
     assert_eq!(runs[0].manifest.status, Status::Interrupted);
     assert!(!runs[0].cells.is_empty());
-    assert_eq!(qlab_report::validate::validate(&runs[0].dir), []);
+    assert_eq!(qlab_report::format::validate::validate(&runs[0].dir), []);
     assert_eq!(remaining_files(out.path()), Vec::<PathBuf>::new());
 }
 
@@ -369,7 +370,7 @@ fn a_plan_that_one_system_spoils_says_how_to_leave_it_out() {
 fn the_probes_before_a_run_are_recorded_and_exported() {
     let dir = temp_dir();
     let printed = crate::run("--system unreplicated --keys 10 --warmup 0s --measure 100ms", dir.path());
-    let conditions = qlab_report::internal::Conditions::read(crate::run_dir(&printed)).unwrap();
+    let conditions = qlab_report::format::conditions::Conditions::read(crate::run_dir(&printed)).unwrap();
     let probed = &conditions.hosts["localhost"];
     assert!(probed.sync_ns > Some(0) && probed.send_segments > Some(0), "{probed:?}");
     crate::printed_in(dir.path(), &format!("report {} --export paper", crate::run_dir(&printed).display()));

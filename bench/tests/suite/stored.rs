@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use qlab_report::Run;
-use qlab_report::columns::read_cells;
+use qlab_report::format::columns::read_cells;
 use serde_json::Value;
 use tempfile::TempDir;
 

@@ -3,7 +3,8 @@
 use std::fs;
 
 use qlab_report::Run;
-use qlab_report::tail::{Cause, MarkKind};
+use qlab_report::format::course::MarkKind;
+use qlab_report::format::tail::Cause;
 use tempfile::TempDir;
 
 use crate::predict::{FAST, predict_in};

@@ -24,7 +24,7 @@ const CRATE_FOLDERS: [&str; 7] = [
 
 /// The outermost modules of a package, from the lowest. Those in one entry may import each other.
 const MODULE_FOLDERS: [(&str, &[&str]); 2] = [
-    ("bench/report", &["format", "analysis", "tables", "charts", "pages", "book", "internal"]),
+    ("bench/report", &["format", "analysis", "tables", "charts", "pages", "book"]),
     (
         "bench",
         &[

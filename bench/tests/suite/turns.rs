@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
-use qlab_report::internal::Turn;
-use qlab_report::validate::validate;
+use qlab_report::format::turn::Turn;
+use qlab_report::format::validate::validate;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use qlab_loadgen::history::{End, History, Kind as Command, NEVER, Operation};
 use qlab_loadgen::recorder::Window;
-use qlab_report::internal::{Kind, Outcome, Sampled};
+use qlab_report::format::operations::{Kind, Outcome, Sampled};
 
 /// Equal parts of the window. Of each kind and outcome, a part keeps its slowest operation and the one that was sent nearest to its middle.
 const PARTS: u64 = 150;

@@ -289,14 +289,11 @@ pub fn capacities<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> Vec<Capacity
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Quantiles;
     use crate::View;
-    use crate::{
-        Quantiles,
-        capacity::{OBJECTIVE, layout},
-        tables::capacity::definition,
-        testing::name_at,
-        testing::{cell_of, fault, searched as at},
-    };
+    use crate::format::cell::OBJECTIVE;
+    use crate::tables::capacity::{definition, layout};
+    use crate::testing::{cell_of, fault, name_at, searched as at};
 
     #[test]
     fn a_capacity_is_interpolated_by_latency_or_by_the_throughput_of_the_failed_rate() {
@@ -313,7 +310,7 @@ mod tests {
         ] {
             let cells = [at(1e3, 5), fail];
             assert_eq!(
-                crate::internal::capacities(&View::of(&cells))[0]["interpolated_capacity_per_s"]
+                crate::tables::capacity::listed(&View::of(&cells))[0]["interpolated_capacity_per_s"]
                     .as_f64()
                     .map(f64::round),
                 per_s
@@ -434,7 +431,7 @@ mod tests {
         let layout = layout(&View::of(&cells)).unwrap();
         assert_eq!(layout.rows[0][4].value, "p99 30 ms, sent late");
         assert!(layout.caption.contains("sent late: "), "{}", layout.caption);
-        assert!(crate::capacity::layout(&View::of(&[cell_of("raft", 1, 1.0)])).is_none());
+        assert!(crate::tables::capacity::layout(&View::of(&[cell_of("raft", 1, 1.0)])).is_none());
     }
 
     #[test]

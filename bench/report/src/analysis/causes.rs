@@ -23,7 +23,7 @@ pub(crate) fn rounds<'a>(view: &View<'a>) -> Vec<Vec<&'a Cell>> {
 
 /// A sentence for each row of a table whose p99 is far above its median, one on each line. It is about the round with the median p99.
 /// Closed loops have none: their tables show no latency.
-pub fn sentences(view: &View<'_>) -> String {
+pub(crate) fn sentences(view: &View<'_>) -> String {
     let sentence = |(cell, causes): (&Cell, String)| {
         let p99 = nanoseconds(cell.response_ns.p99? as f64);
         Some(format!("{} {}: p99 {p99}: {causes}\n", cell.system, cell.cell))

@@ -124,7 +124,7 @@ pub(crate) struct Measured<'a> {
     cells: Vec<Cell>,
     /// The figures of each of these; none for a round that is no result.
     figures: Vec<BTreeMap<Quantity, f64>>,
-    /// For each round of a search, the [leeway](crate::analysis::capacity::Capacity::leeway) of its capacity. Searches come first.
+    /// For each round of a search, the leeway of its capacity. Searches come first.
     leeways: Vec<f64>,
     rounds: BTreeSet<u32>,
     /// The places in `cells` of the rounds of each cell and system.
@@ -257,15 +257,13 @@ pub fn compare(before: &Run, after: &Run) -> Result<Comparison, String> {
     within(before, after, None)
 }
 
-/// The same with a threshold, as a share. For the crates of the laboratory only.
-#[doc(hidden)]
+/// The same with a threshold, as a share.
 pub fn within(before: &Run, after: &Run, threshold: Option<f64>) -> Result<Comparison, String> {
     let network = |run: &Run| Network::read(&run.dir).map_err(|error| error.to_string());
     of_stored([(before, network(before)?.as_ref()), (after, network(after)?.as_ref())], threshold)
 }
 
 /// The same for runs that have no folder, each with its network.
-#[doc(hidden)]
 pub fn of_stored(runs: [(&Run, Option<&Network>); 2], threshold: Option<f64>) -> Result<Comparison, String> {
     between(runs.map(|(run, network)| Measured::of(run).on(network)).each_ref(), threshold)
 }

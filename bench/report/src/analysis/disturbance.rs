@@ -67,7 +67,7 @@ impl fmt::Display for Disturbance {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::internal::{Noise, Turn};
+    use crate::format::turn::{Noise, Turn};
     use crate::testing::cell;
 
     fn window(foreign_share: f64) -> Cell {

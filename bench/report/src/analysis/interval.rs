@@ -11,7 +11,7 @@ use crate::statistics::{Estimate, student};
 pub(crate) const CONFIDENCE: f64 = 0.95;
 /// Fewest cycles that are divided into batches.
 const CYCLES_MIN: usize = 4;
-/// A round has a batch for this many cycles, but at least two, and at most [`BATCHES_MAX`].
+/// A round has a batch for this many cycles, but at least two, and at most `BATCHES_MAX`.
 const BATCH_CYCLES: usize = 3;
 const BATCHES_MAX: usize = 5;
 
@@ -160,7 +160,7 @@ fn around(value: f64, half_width: f64) -> Estimate {
 }
 
 /// The turns of two rows in their common cycles, without those that were replaced. The turns of each row are in the order of their cycles.
-pub fn paired_turns(side: &[Turn], base: &[Turn]) -> Vec<[Turn; 2]> {
+pub(crate) fn paired_turns(side: &[Turn], base: &[Turn]) -> Vec<[Turn; 2]> {
     let mut base = base.iter().filter(|it| !it.is_replaced).peekable();
     let pair = |own: &Turn| {
         while base.next_if(|it| it.cycle < own.cycle).is_some() {}
@@ -169,7 +169,7 @@ pub fn paired_turns(side: &[Turn], base: &[Turn]) -> Vec<[Turn; 2]> {
     side.iter().filter(|it| !it.is_replaced).filter_map(pair).collect()
 }
 
-/// The logarithm of side ÷ base, from the [`paired_turns`] of each round, with its interval at a confidence such as 0.95. `None` for one
+/// The logarithm of side ÷ base, from the `paired_turns` of each round, with its interval at a confidence such as 0.95. `None` for one
 /// round of fewer than four cycles, and if the ratio of a round is 0. The interval of one round leaves out the luck of clusters.
 pub fn ratio_of_turns(rounds: &[Vec<[Turn; 2]>], figure: TurnFigure, confidence: f64) -> Option<Estimate> {
     Mean::of(&Vec::from_iter(rounds.iter().filter_map(|it| RoundRatio::of_cycles(it, figure))))?

@@ -1,4 +1,4 @@
-//! The figures of a row. Each is one line of the [`list`], from which tables, exports, `--slo`, `compare` and `trend` take it.
+//! The figures of a row. Each is one line of the `list`, from which tables, exports, `--slo`, `compare` and `trend` take it.
 
 mod bounds;
 mod definition;

@@ -10,11 +10,11 @@ use crate::spread::Spread;
 use crate::{Cell, Reason, Validity, Verdict};
 
 /// Number of rounds that a comparison needs before systems are ranked.
-pub const RANK_ROUNDS_MIN: usize = 5;
+pub(crate) const RANK_ROUNDS_MIN: usize = 5;
 
 /// One row of a table.
 #[derive(Clone, Debug)]
-pub struct Row<'a> {
+pub(crate) struct Row<'a> {
     /// The first repeat. It represents the parameters, which all repeats share.
     pub first: &'a Cell,
     /// Number of rows of `cells.csv` behind this one: one for each round.
@@ -37,7 +37,7 @@ pub struct Row<'a> {
 
 /// A rank among the systems of one cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Rank {
+pub(crate) struct Rank {
     /// The place, from 1.
     pub place: usize,
     /// Whether other systems share the place because ranges overlap.
@@ -46,12 +46,12 @@ pub struct Rank {
 
 impl Row<'_> {
     /// Whether this row is the floor with which others are compared.
-    pub fn is_floor(&self) -> bool {
+    pub(crate) fn is_floor(&self) -> bool {
         self.first.system == floor_of(&self.first.system)
     }
 
     /// Whether the row is of a store whose reads may be stale.
-    pub fn is_eventual(&self) -> bool {
+    pub(crate) fn is_eventual(&self) -> bool {
         self.first.freshness.promise.is_some()
     }
 
@@ -61,7 +61,7 @@ impl Row<'_> {
     }
 
     /// Operations without a result, in all repeats.
-    pub fn failed(&self) -> u64 {
+    pub(crate) fn failed(&self) -> u64 {
         self.cells.iter().map(|cell| cell.failed()).fold(0, u64::saturating_add)
     }
 
@@ -81,7 +81,7 @@ impl Row<'_> {
     }
 
     /// The spread of a value over the repeats that have it.
-    pub fn spread(&self, value: impl Fn(&Cell) -> Option<f64>) -> Option<Spread> {
+    pub(crate) fn spread(&self, value: impl Fn(&Cell) -> Option<f64>) -> Option<Spread> {
         Spread::of(self.cells.iter().filter_map(|cell| value(cell)))
     }
 

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 
 use self::pairs::RatioTable;
-pub use self::steps::verdicts_in_words;
+pub(crate) use self::steps::verdicts_in_words;
 use crate::Cell;
 use crate::analysis::{
     capacity::{Capacity, capacities},

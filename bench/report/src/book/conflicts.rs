@@ -31,7 +31,7 @@ pub(super) fn layout(view: &View<'_>) -> Result<Layout, String> {
 mod tests {
     use super::*;
     use crate::Cell;
-    use crate::numbers::ABSENT;
+    use crate::format::numbers::ABSENT;
     use crate::testing::cell_of;
 
     #[test]

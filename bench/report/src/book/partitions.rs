@@ -27,7 +27,7 @@ const TIMEOUT_NS: f64 = 150e6;
 const STUCK_SHARE: f64 = 0.02;
 
 struct Partition {
-    /// The places in [`PARTITIONS`] and in [`CONTENDERS`].
+    /// The places in `PARTITIONS` and in `CONTENDERS`.
     partition: usize,
     contender: usize,
     unavailable_ns: f64,

@@ -62,7 +62,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{study::Findings, testing::manifest};
+    use crate::format::study::Findings;
+    use crate::testing::manifest;
 
     #[test]
     fn a_case_has_a_mark_for_each_error_that_it_knows() {

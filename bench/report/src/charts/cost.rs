@@ -7,7 +7,7 @@ use crate::View;
 use crate::format::numbers::count;
 use crate::{Cell, spread::Spread};
 
-/// One system: its name, and the median processor time of each of [`ROLES`], in microseconds.
+/// One system: its name, and the median processor time of each of `ROLES`, in microseconds.
 type Bar = (String, Vec<f64>);
 /// The last is for systems without a leader, and for products, whose time is not divided by role.
 const ROLES: [&str; 4] = ["load generators", "leader", "followers", "all replicas"];

@@ -32,7 +32,7 @@ const LABEL_ROOM: f64 = 1.6;
 const FULL_SHARE: f64 = 0.8;
 
 /// The 99th percentiles of the systems whose rates vary, with a row for each rate. `None` if there are none.
-pub fn layout(view: &View<'_>) -> Option<Layout> {
+pub(crate) fn layout(view: &View<'_>) -> Option<Layout> {
     let lines = lines(view, Quantity::P99);
     let points = || lines.iter().flat_map(|line| &line.points);
     let rates = Vec::from_iter(BTreeSet::from_iter(points().map(|point| point.x as u64)));

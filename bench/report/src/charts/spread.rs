@@ -21,7 +21,7 @@ const EXCHANGE: &str = "gossip.exchange";
 struct Spread<'a> {
     exchange: &'a str,
     nodes: f64,
-    /// Rounds to reach each of [`SHARES`].
+    /// Rounds to reach each of `SHARES`.
     rounds: [Quartet; SHARES.len()],
     expected: f64,
 }

@@ -14,11 +14,10 @@ use crate::format::{
 use crate::{Code, Machine, RunError};
 
 /// The folder of campaigns, relative to the folder of results.
-pub const CAMPAIGNS: &str = "campaigns";
+pub(crate) const CAMPAIGNS: &str = "campaigns";
 /// Version of the file format.
 pub const FORMAT: u32 = 1;
 /// Ends the `system` of a campaign that simulates the whole stack.
-#[doc(hidden)]
 pub const STACK_SUFFIX: &str = "-stack";
 
 /// The results of many simulated worlds of one system.
@@ -119,7 +118,7 @@ impl Campaign {
 }
 
 /// The newest campaign of each system.
-pub fn newest(campaigns: &[Campaign]) -> Vec<&Campaign> {
+pub(crate) fn newest(campaigns: &[Campaign]) -> Vec<&Campaign> {
     let systems: BTreeSet<&str> = campaigns.iter().map(|campaign| &*campaign.system).collect();
     let newest = |system| {
         let of_system = campaigns.iter().filter(|campaign| campaign.system == system);
@@ -131,7 +130,7 @@ pub fn newest(campaigns: &[Campaign]) -> Vec<&Campaign> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::{coverage, overview};
+    use crate::tables::campaign::{coverage, overview};
 
     fn campaign(system: &str, began: &str) -> Campaign {
         Campaign {

@@ -32,11 +32,9 @@ use crate::{Activity, Clock, FaultEffect, Gossip, Interference, Place, Quantiles
 pub const OBJECTIVE: &str = "objective";
 
 /// The switch of a row whose durability is unknown, with its value.
-#[doc(hidden)]
 pub const UNKNOWN_DURABILITY: (&str, &str) = ("durability", durability::UNKNOWN);
 
 /// The switch of a row whose replicas lead in turn, with its value.
-#[doc(hidden)]
 pub const ROTATING_ROLES: (&str, &str) = ("roles", "rotating");
 
 /// Ends an open loop whose operations have equal distances.
@@ -266,7 +264,6 @@ impl Cell {
     }
 
     /// The operations without a result, and all operations; `None` if there were none at all.
-    #[doc(hidden)]
     pub fn failures(&self) -> Option<(u64, u64)> {
         let answered = self.service_ns.count as f64 * self.operations_per_request.unwrap_or(1.0);
         let all = self.failed().saturating_add(answered as u64);
@@ -274,7 +271,6 @@ impl Cell {
     }
 
     /// The share of the operations without a result; 0 without operations.
-    #[doc(hidden)]
     pub fn failed_share(&self) -> f64 {
         self.failures().map_or(0.0, |(failed, all)| failed as f64 / all as f64)
     }

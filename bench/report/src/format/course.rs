@@ -1,7 +1,5 @@
 //! What happened during each measurement: `courses.jsonl`.
 
-use std::io::BufRead;
-
 use serde::{Deserialize, Serialize};
 
 use crate::CellKey;
@@ -69,9 +67,4 @@ pub enum MarkKind {
     Snapshot,
     /// The replica became a candidate or the leader.
     Election,
-}
-
-/// Reads `courses.jsonl`.
-pub fn read_courses(input: impl BufRead) -> Result<Vec<Course>, serde_json::Error> {
-    serde_json::Deserializer::from_reader(input).into_iter().collect()
 }

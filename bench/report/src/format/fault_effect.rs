@@ -51,7 +51,7 @@ pub struct FaultEffect {
     #[serde(default)]
     pub p99_meanwhile_ns: Option<u64>,
     /// Operations without a result that are due to this fault: it is the last one that struck by the end of the slice after their first
-    /// send. Those that were never sent count for the last fault. `faults.csv` does not have it: see [`count_failures`](crate::faults::count_failures).
+    /// send. Those that were never sent count for the last fault. `faults.csv` does not have it: see [`count_failures`](crate::format::faults::count_failures).
     #[serde(default)]
     pub failed: u64,
     /// The part of `unavailable_ns` until a request reached a replica that could serve it; `None` unless such a request was traced.

@@ -83,7 +83,7 @@ impl FaultRow {
     }
 
     /// The effect that this line describes.
-    pub fn into_effect(self) -> FaultEffect {
+    pub(crate) fn into_effect(self) -> FaultEffect {
         FaultEffect {
             kind: self.kind,
             due_ns: self.due_ns,
@@ -104,7 +104,7 @@ impl FaultRow {
 }
 
 /// Reads `faults.csv`, in the order in which it was written.
-pub fn read_faults(input: impl io::Read) -> Result<Vec<FaultRow>, csv::Error> {
+pub(crate) fn read_faults(input: impl io::Read) -> Result<Vec<FaultRow>, csv::Error> {
     csv::Reader::from_reader(input).deserialize().collect()
 }
 
@@ -121,7 +121,6 @@ pub(crate) fn attach(cells: &mut [Cell], contents: &[u8]) -> Result<(), csv::Err
 }
 
 /// Whether a fault has struck within the window of its row. Otherwise the row says nothing about it.
-#[doc(hidden)]
 pub fn has_struck(fault: &FaultEffect, row: &Cell) -> bool {
     fault.at_ns.is_some_and(|at_ns| at_ns / 1_000_000 < row.measure_ms)
 }

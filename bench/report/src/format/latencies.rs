@@ -36,7 +36,7 @@ pub(crate) struct Encoded {
 }
 
 impl Latencies {
-    /// Fails if a histogram of one of the [`Times`] is damaged.
+    /// Fails if a histogram of one of the `Times` is damaged.
     pub(crate) fn read(run: &Run) -> Result<Self, RunError> {
         let log = run_dir::read(&run.dir.join(run_dir::HLOG_FILE))?;
         hlog::entries(&log, &[Response, Visible]).collect::<Result<_, _>>().map_err(run_dir::hlog(&run.dir))

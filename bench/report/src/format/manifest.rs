@@ -305,7 +305,7 @@ fn tally<'a>(names: impl Iterator<Item = &'a str>) -> BTreeMap<String, u64> {
 }
 
 /// A value as JSON for files: sorted keys, indentation, and a line break at the end.
-pub fn to_sorted_json(value: &impl Serialize) -> Result<String, serde_json::Error> {
+pub(crate) fn to_sorted_json(value: &impl Serialize) -> Result<String, serde_json::Error> {
     let mut value = serde_json::to_value(value)?;
     value.sort_all_objects();
     Ok(serde_json::to_string_pretty(&value)? + "\n")

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::CellKey;
 
 /// A line of `memory.jsonl`. System, cell and round name its row.
-#[doc(hidden)]
+#[expect(missing_docs, reason = "the first three name the row")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemoryReading {
     pub system: String,

@@ -7,7 +7,7 @@
 mod metric;
 
 pub(crate) use self::metric::derived;
-pub use self::metric::{Metric, Unit, headings};
+pub use self::metric::{Metric, Unit};
 use self::metric::{Names, stored};
 use Unit::{Bytes, Count, Microseconds, Milliseconds, Nanoseconds, Number, PerSecond, Share, Text, Words};
 
@@ -299,7 +299,7 @@ mod tests {
 
     use super::*;
     use crate::View;
-    use crate::capacity;
+    use crate::tables::capacity;
     use crate::tables::fault_table;
     use crate::tables::layout::{Layout, on_one_line};
     use crate::testing::{fault_run, sample_run, searched};
@@ -309,7 +309,7 @@ mod tests {
         let mut meanings = BTreeMap::new();
         for metric in all()
             .copied()
-            .chain(crate::internal::Quantity::listed().map(|it| it.metric()))
+            .chain(crate::analysis::quantity::Quantity::listed().map(|it| it.metric()))
             .filter(|metric| !metric.heading.is_empty())
         {
             assert_eq!(
@@ -330,7 +330,8 @@ mod tests {
         ];
         let ratios = View::of(&cells).ratios().to_vec().into_iter().map(|table| table.layout());
         for heading in tables.into_iter().flatten().chain(ratios).flat_map(|table| table.headings) {
-            let mut known = all().copied().chain(crate::internal::Quantity::listed().map(|it| it.metric()));
+            let mut known =
+                all().copied().chain(crate::analysis::quantity::Quantity::listed().map(|it| it.metric()));
             let is_known = known.any(|metric| on_one_line(metric.heading) == on_one_line(&heading));
             assert!(is_known || heading == "÷ raft", "{heading}");
         }

@@ -10,7 +10,7 @@ use crate::Manifest;
 
 /// The file exists only if the run used other host machines.
 pub(crate) const NETWORK_FILE: &str = "network.json";
-/// Two round trips are of the same path if they differ by at most this share of the longer one, or by [`SLACK`].
+/// Two round trips are of the same path if they differ by at most this share of the longer one, or by `SLACK`.
 const DIFFERENCE_MAX: f64 = 0.2;
 const SLACK: Duration = Duration::from_millis(1);
 
@@ -54,7 +54,7 @@ impl Network {
     }
 
     /// A path whose round trip is another one than in an `earlier` network, in words.
-    pub fn changed_path(&self, earlier: &Self) -> Option<String> {
+    pub(crate) fn changed_path(&self, earlier: &Self) -> Option<String> {
         let time = |us: u64| nanoseconds(1e3 * us as f64);
         self.hosts.iter().zip(&earlier.hosts).find_map(|(from, before)| {
             let mut paths = self.hosts.iter().zip(from.round_trips_us.iter().zip(&before.round_trips_us));
@@ -134,7 +134,7 @@ impl Hardware<'_> {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::manifest::Host;
+    use crate::format::manifest::Host;
     use crate::{Machine, testing::manifest};
 
     /// Two host machines with so many cores, under a controller with so many.

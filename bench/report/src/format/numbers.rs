@@ -74,7 +74,7 @@ pub fn wilson(events: u64, trials: u64, z: f64) -> (f64, f64) {
 }
 
 /// The value in the given form, or [`ABSENT`].
-pub fn or_absent(value: Option<f64>, form: fn(f64) -> String) -> String {
+pub(crate) fn or_absent(value: Option<f64>, form: fn(f64) -> String) -> String {
     value.filter(|value| value.is_finite()).map_or_else(|| ABSENT.to_owned(), form)
 }
 

@@ -10,7 +10,7 @@ pub(crate) const LOAD: &str = "load";
 /// The parameter as which names and files have [`Step::Confirm`].
 pub const CONFIRM: &str = "confirm";
 /// Begins the load of a search for a capacity, before its objective.
-pub const SEARCH_PREFIX: &str = "capacity:";
+pub(crate) const SEARCH_PREFIX: &str = "capacity:";
 
 /// The cell of a plan, the values of its lists, and the steps of a search that lead to a row.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use qlab_statistics::histograms;
 use serde::{Deserialize, Serialize};
 
 /// Minimum number of samples beyond a quantile: q is known only when n·(1−q) is at least this.
-pub const SAMPLES_BEYOND_MIN: u64 = 10;
+pub(crate) const SAMPLES_BEYOND_MIN: u64 = 10;
 
 /// The same for a quantile in the book. A short run of one's own shows more, or the first table would have no p99.
 const PUBLISHED_BEYOND_MIN: u64 = 100;
@@ -51,7 +51,7 @@ impl Quantiles {
     }
 
     /// The quantiles in ascending order, each with its share in thousandths.
-    pub fn with_shares(&self) -> [(u64, Option<u64>); 4] {
+    pub(crate) fn with_shares(&self) -> [(u64, Option<u64>); 4] {
         [(500, self.p50), (900, self.p90), (990, self.p99), (999, self.p999)]
     }
 

@@ -4,9 +4,9 @@
 //! disk. A folder without the suffix is therefore complete. A folder with the suffix was left behind by a killed run, and is read only
 //! if it is named.
 
-pub(crate) mod compressed;
-pub(crate) mod stored;
-pub(crate) mod writer;
+pub mod compressed;
+pub mod stored;
+pub mod writer;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -41,17 +41,17 @@ pub const PARTIAL_SUFFIX: &str = ".partial";
 /// The manifest's file name.
 pub const MANIFEST_FILE: &str = "run.json";
 /// The rows' file name.
-pub const CELLS_FILE: &str = "cells.csv";
+pub(crate) const CELLS_FILE: &str = "cells.csv";
 /// The plan's file name.
 pub const PLAN_FILE: &str = "plan.toml";
 /// The histograms' file name.
-pub const HLOG_FILE: &str = "latency.hlog";
+pub(crate) const HLOG_FILE: &str = "latency.hlog";
 /// The time series' file name. The file exists only if the run recorded one.
-pub const SLICES_FILE: &str = "slices.csv";
+pub(crate) const SLICES_FILE: &str = "slices.csv";
 /// File name of the effects of faults. The file exists only if the run had faults.
-pub const FAULTS_FILE: &str = "faults.csv";
+pub(crate) const FAULTS_FILE: &str = "faults.csv";
 /// File name of the courses of the measurements. The file exists only if a row has one.
-pub const COURSES_FILE: &str = "courses.jsonl";
+pub(crate) const COURSES_FILE: &str = "courses.jsonl";
 /// File name of the turns. The file exists only if a row was measured in turns.
 pub(crate) const TURNS_FILE: &str = "turns.csv";
 pub(crate) const PAGE_FILE: &str = "report.html";

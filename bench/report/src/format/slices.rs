@@ -53,7 +53,7 @@ impl Slice {
 }
 
 /// Reads `slices.csv`.
-pub fn read_slices(input: impl io::Read) -> Result<Vec<Slice>, csv::Error> {
+pub(crate) fn read_slices(input: impl io::Read) -> Result<Vec<Slice>, csv::Error> {
     csv::Reader::from_reader(input).deserialize().collect()
 }
 

@@ -20,7 +20,7 @@ pub fn compact(time: Timestamp) -> String {
 }
 
 /// Whether a text has the form for file and folder names.
-pub fn is_compact(text: &str) -> bool {
+pub(crate) fn is_compact(text: &str) -> bool {
     DateTime::strptime(COMPACT, text).is_ok_and(|time| time.strftime(COMPACT).to_string() == text)
 }
 

@@ -30,7 +30,6 @@ use crate::tables::{
 use crate::{
     Run, RunError, Status,
     charts::{
-        ChartError,
         catalogue::{self, Drawn},
         overview,
         sheet::Sheet,
@@ -61,9 +60,6 @@ pub enum PageError {
     /// The run cannot be read, or the page cannot be written.
     #[error(transparent)]
     Run(#[from] RunError),
-    /// A chart cannot be drawn.
-    #[error(transparent)]
-    Chart(#[from] ChartError),
 }
 
 /// Writes the page of a run into its folder. Returns its path.
@@ -71,8 +67,7 @@ pub fn write(run_dir: &Path) -> Result<PathBuf, PageError> {
     write_of(&Run::read(run_dir)?)
 }
 
-/// The same for a run that was read, and may be unfinished. For the crates of the laboratory only.
-#[doc(hidden)]
+/// The same for a run that was read, and may be unfinished.
 pub fn write_of(run: &Run) -> Result<PathBuf, PageError> {
     let path = run.dir.join(PAGE_FILE);
     replace(&path, &title(run), &section(run)?).map_err(at(&path))?;

@@ -6,11 +6,26 @@ mod turns;
 use std::{fs, path::Path};
 
 use crate::View;
+use crate::analysis::comparison::within;
+use crate::analysis::quantity::Quantity;
+use crate::analysis::selection::select;
+use crate::format::by_site::{AtSite, SiteLoss};
+use crate::format::cell::Server;
+use crate::format::operations::Sample;
+use crate::format::origin::Origin;
+use crate::format::prediction::{Bottleneck, Prediction, ReplicaUse, Resource};
+use crate::format::run_dir::stored::read_any;
+use crate::format::validate::validate_all;
 use crate::format::{course::Course, run_dir::files_of};
-use crate::internal::*;
+use crate::pages::export::write as export;
+use crate::pages::page::write_of as write_page;
+use crate::pages::terminal::{short, tables};
+use crate::pages::trend::{Stored, Trend};
+use crate::tables::answer::sentence;
+use crate::tables::comparison::{json, markdown, text};
 use crate::tables::usage;
 use crate::testing::{Book, cell, cell_of, fault_run, latencies, manifest, sample_run, searched, tail};
-use crate::{Cell, Health, Output, Run, RunWriter, Status, charts, validate::validate_all};
+use crate::{Cell, Health, Output, Run, RunWriter, Status, charts};
 
 const LABEL: &str = "redicted on cluster lan";
 

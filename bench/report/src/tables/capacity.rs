@@ -112,7 +112,7 @@ pub(crate) fn definition(capacities: &[Capacity<'_>]) -> String {
     }
 }
 
-/// The same for [`Capacity::estimated_entry`].
+/// The same for `Capacity::estimated_entry`.
 fn estimated_definition(capacities: &[Capacity<'_>]) -> String {
     let rounds = capacities.iter().map(Capacity::rounds).max().unwrap_or_default();
     let others = match capacities.iter().all(|it| it.estimate().is_some()) {
@@ -158,14 +158,14 @@ impl Capacity<'_> {
         Entry { detail: self.interval(), ..number(format!("{bound}{}", count(median))) }
     }
 
-    /// The estimate with its confidence interval, or else the [`entry`](Self::entry).
+    /// The estimate with its confidence interval, or else the `entry`.
     pub(crate) fn estimated_entry(&self) -> Entry {
         let Some(Estimate { value, interval }) = self.estimate() else { return self.entry() };
         let [value, low, high] = [value, *interval.start(), *interval.end()].map(|it| count(it.exp()));
         Entry { detail: format!("{low}–{high}"), ..number(value) }
     }
 
-    /// The rate that [`estimated_entry`](Self::estimated_entry) shows; 0 if none passed.
+    /// The rate that `estimated_entry` shows; 0 if none passed.
     pub(crate) fn estimated_per_s(&self) -> f64 {
         self.estimate().map(|it| it.value.exp()).or(self.passed_per_s()).unwrap_or(0.0)
     }

@@ -31,7 +31,7 @@ pub(super) fn sentence(view: &View<'_>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::internal::{Bottleneck, Prediction, Resource};
+    use crate::format::prediction::{Bottleneck, Prediction, Resource};
     use crate::testing::cell_of;
 
     fn row(system: &str, share: f64, prediction: Option<Prediction>) -> Cell {

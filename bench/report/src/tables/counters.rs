@@ -21,7 +21,7 @@ use crate::tables::{
 const CAPTION: &str = "the protocol's own counters: all replicas together during the window, and per operation; median of the rounds. The report explains each";
 
 /// A table for each system whose rows have counters.
-pub fn layouts(view: &View<'_>) -> Vec<Layout> {
+pub(crate) fn layouts(view: &View<'_>) -> Vec<Layout> {
     let mut lines = view.rows().to_vec();
     lines.sort_by_key(|it| &it.first.system);
     lines.chunk_by(|a, b| a.first.system == b.first.system).filter_map(layout).collect()
@@ -51,7 +51,7 @@ fn layout(lines: &[Row<'_>]) -> Option<Layout> {
 mod tests {
     use super::*;
     use crate::Cell;
-    use crate::numbers::{nanoseconds, or_absent, percent};
+    use crate::format::numbers::{nanoseconds, or_absent, percent};
     use crate::testing::cell_of;
 
     #[test]

@@ -26,7 +26,7 @@ pub(super) struct Fault<'a> {
 }
 
 /// The table of the faults of a run's cells; `None` if there were none.
-pub fn layout(view: &View<'_>) -> Option<Layout> {
+pub(crate) fn layout(view: &View<'_>) -> Option<Layout> {
     Some(table(view, Extent::Whole)?.layout)
 }
 
@@ -111,7 +111,7 @@ impl<'a> Fault<'a> {
         quantity.at(Part::Fault(self.place)).joined(&self.line.cells)
     }
 
-    /// Whether the median is only known to be at least what [`figure`](Self::figure) says.
+    /// Whether the median is only known to be at least what `figure` says.
     pub(super) fn is_lower_bound(&self, quantity: &Quantity) -> bool {
         quantity.at(Part::Fault(self.place)).bounded(&self.line.cells).is_some_and(|it| !it.is_median_exact)
     }
@@ -160,7 +160,7 @@ fn replica(fault: &FaultEffect) -> String {
 mod tests {
     use super::*;
     use crate::Cell;
-    use crate::metrics::MEANWHILE;
+    use crate::format::metrics::MEANWHILE;
     use crate::tables::{figures, latex, markdown};
     use crate::testing::{assert_golden, cell, fault, fault_run};
 

@@ -180,7 +180,7 @@ impl Loss<'_> {
 mod tests {
     use super::*;
     use crate::Cell;
-    use crate::internal::AtSite;
+    use crate::format::by_site::AtSite;
     use crate::testing::{assert_has, cell_of};
     use crate::{Quantiles, tables::sites};
 

@@ -101,7 +101,7 @@ fn percent(share: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::internal::Server;
+    use crate::format::cell::Server;
     use crate::testing::{cell_of, searched};
 
     #[test]

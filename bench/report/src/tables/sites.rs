@@ -131,7 +131,7 @@ mod tests {
     use super::*;
     use crate::Cell;
 
-    use crate::internal::AtSite;
+    use crate::format::by_site::AtSite;
     use crate::testing::{assert_has, cell_of};
     use crate::{Quantiles, Validity};
 

@@ -11,16 +11,16 @@ use jiff::Timestamp;
 use proptest::{collection, option, prelude::*, sample};
 use tempfile::TempDir;
 
+use crate::analysis::ratios::FLOOR;
+use crate::format::cell::OBJECTIVE;
+use crate::format::manifest::FORMAT;
+use crate::format::tail::{Cause, Shares, Stages, Tail};
+use crate::format::upgrade;
+use crate::tables::layout::Layout;
 use crate::{
     Activity, Cell, Clock, Code, Convergence, CpuByRole, Durability, FaultEffect, Freshness, Gossip, Health,
     Interference, LatencyKind, LatencyRecord, Machine, Manifest, Place, Quantiles, Quartet, Reason, Run,
     RunWriter, Slice, Status, Validity, Verdict, book,
-    capacity::OBJECTIVE,
-    format::upgrade,
-    layout::Layout,
-    manifest::FORMAT,
-    ratios::FLOOR,
-    tail::{Cause, Shares, Stages, Tail},
 };
 
 /// A plain row of raft.

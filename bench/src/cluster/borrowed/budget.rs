@@ -15,7 +15,7 @@ use qlab_loadgen::history::{KEY_BYTES, key_bytes};
 use qlab_loadgen::keys::KeyDistribution;
 use qlab_products::contact::{Contact, Endpoint};
 use qlab_products::internal::{Allowance, Care, Ceiling, STEPS_PER_ROOM, Survey};
-use qlab_report::numbers::bytes;
+use qlab_report::format::numbers::bytes;
 
 use super::examination::Examination;
 use crate::agent::generator::Target;

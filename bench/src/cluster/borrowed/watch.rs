@@ -9,7 +9,7 @@ use std::time::Duration;
 use qlab_products::client::{Failure, in_time};
 use qlab_products::contact::Contact;
 use qlab_products::internal::{Care, Condition, Steward, let_close};
-use qlab_report::numbers::bytes;
+use qlab_report::format::numbers::bytes;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 

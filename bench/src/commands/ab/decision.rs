@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use qlab_report::Verdict;
-use qlab_report::internal::Quantity;
+use qlab_report::analysis::quantity::Quantity;
 
 use super::figure::Figure;
 use super::round::{Round, Rounds};

@@ -3,10 +3,10 @@
 use std::f64::consts::LN_2;
 
 use qlab_report::Cell;
-use qlab_report::internal::Quantity;
-use qlab_report::internal::Table;
-use qlab_report::layout::{Layout, number, word};
+use qlab_report::analysis::quantity::Quantity;
 use qlab_report::statistics::{DIFFERENCES_MAX, Estimate, percent, sign_flip};
+use qlab_report::tables::builder::Table;
+use qlab_report::tables::layout::{Layout, number, word};
 
 use super::round::{Round, Rounds};
 use super::rule::{self, Answer, Change, MARGIN, Role, TAIL};

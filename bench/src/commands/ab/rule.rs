@@ -5,7 +5,7 @@
 //! so they show only large losses. An answer that passes states the largest loss of each figure that is not ruled out.
 
 use qlab_report::Cell;
-use qlab_report::internal::Quantity;
+use qlab_report::analysis::quantity::Quantity;
 use qlab_report::statistics::{Estimate, percent};
 
 /// The loss, as a logarithm, that must be ruled out for a primary figure of a single row, and for its mean over all rows.

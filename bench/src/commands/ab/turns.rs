@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
-use qlab_report::internal::{Noise, Turn};
+use qlab_report::format::turn::{Noise, Turn};
 use qlab_report::{Cell, Output};
 
 use self::judgement::{Judgement, Pair, Row};

@@ -15,8 +15,9 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use indicatif::ProgressBar;
 use qlab_loadgen::{arrivals::Load as Offered, run::Spec, window::Window};
-use qlab_report::study::{FORMAT, Findings};
-use qlab_report::{Cell, Reason, Study, Verdict, utc};
+use qlab_report::format::study::{FORMAT, Findings};
+use qlab_report::format::utc;
+use qlab_report::{Cell, Reason, Study, Verdict};
 use qlab_timed::calibration::{Work, reference};
 
 use super::accuracy::{Compared, summary};

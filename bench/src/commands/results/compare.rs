@@ -4,9 +4,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use qlab_report::internal::{
-    self, Conclusion, Conditions, CostComparison, Network, Preface, Setup, read_any,
-};
+use qlab_report::analysis::costs::CostComparison;
+use qlab_report::analysis::differences::Setup;
+use qlab_report::format::conditions::Conditions;
+use qlab_report::format::network::Network;
+use qlab_report::format::run_dir::stored::read_any;
+use qlab_report::tables::comparison::{Conclusion, Preface};
+use qlab_report::{analysis, tables};
 use serde_json::json;
 
 use super::{check_is_run, costs, history, is_unchanged};
@@ -115,7 +119,7 @@ pub fn compare(args: &CompareArgs) -> anyhow::Result<ExitCode> {
         console::note("both runs have the same rows, so this compares a run with itself");
     }
     let runs = [(&before, old_network.as_ref()), (&after, new_network.as_ref())];
-    let comparison = match internal::compare_stored(runs, args.threshold) {
+    let comparison = match analysis::comparison::of_stored(runs, args.threshold) {
         Ok(comparison) => comparison,
         Err(reason) => {
             console::note(reason);
@@ -125,17 +129,17 @@ pub fn compare(args: &CompareArgs) -> anyhow::Result<ExitCode> {
     let setups = [(&before, &old_conditions), (&after, &new_conditions)];
     let preface = Preface::of(setups.map(|(run, conditions)| Setup { manifest: &run.manifest, conditions }));
     print(&if args.json {
-        let mut all = internal::json(&comparison);
+        let mut all = tables::comparison::json(&comparison);
         preface.add_to(&mut all);
         (all["before"], all["after"]) =
             (json!(before.dir.to_string_lossy()), json!(after.dir.to_string_lossy()));
         format!("{all}\n")
     } else if args.markdown {
-        preface.markdown() + &internal::markdown(&comparison, args.all)
+        preface.markdown() + &tables::comparison::markdown(&comparison, args.all)
     } else {
-        preface.text(console::width()) + &internal::text(&comparison, console::width(), args.all)
+        preface.text(console::width()) + &tables::comparison::text(&comparison, console::width(), args.all)
     })?;
-    Ok(exit_code(internal::conclusion(&comparison)))
+    Ok(exit_code(tables::comparison::conclusion(&comparison)))
 }
 
 fn compare_costs(args: &CompareArgs) -> anyhow::Result<ExitCode> {

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context, anyhow};
-use qlab_report::internal::{COSTS_PATH, CostRow};
+use qlab_report::format::costs::{COSTS_PATH, CostRow};
 
 use super::history::commit_of;
 use crate::common::code::git_bytes;

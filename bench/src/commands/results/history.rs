@@ -4,8 +4,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context, anyhow, ensure};
-use qlab_report::internal::{Conditions, Hardware, Network, Stored, commit_under_test, of_contents};
-use qlab_report::run_dir::MANIFEST_FILE;
+use qlab_report::format::conditions::Conditions;
+use qlab_report::format::network::{Hardware, Network};
+use qlab_report::format::run_dir::MANIFEST_FILE;
+use qlab_report::format::run_dir::stored::of_contents;
+use qlab_report::pages::trend::{Stored, commit_under_test};
 use rayon::prelude::*;
 
 use crate::common::code::{git, git_bytes};

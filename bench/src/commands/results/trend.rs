@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::Args;
-use qlab_report::internal::Trend;
+use qlab_report::pages::trend::Trend;
 
 use super::{history, show};
 use crate::cli::OUT;

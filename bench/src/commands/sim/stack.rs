@@ -10,7 +10,9 @@ use std::time::Duration;
 use anyhow::Context;
 use indicatif::ProgressBar;
 use qlab_os::model::Digest;
-use qlab_report::{Campaign, campaign, numbers, utc};
+use qlab_report::Campaign;
+use qlab_report::format::campaign;
+use qlab_report::format::{numbers, utc};
 use serde::Serialize;
 
 use super::{Report, SimArgs, SimError, keep, prepare_out};

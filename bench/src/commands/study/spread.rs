@@ -4,7 +4,7 @@ use bytes::Bytes;
 use qlab_epidemic::{self as epidemic, Network, ROUNDS_MAX, Spread, World};
 use qlab_gossip::{Config, Exchange, Operation};
 use qlab_report::Quartet;
-use qlab_report::numbers::{Z_95, wilson};
+use qlab_report::format::numbers::{Z_95, wilson};
 use serde_json::{Value, json};
 
 use super::converged;

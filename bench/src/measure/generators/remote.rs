@@ -9,7 +9,7 @@ use qlab_loadgen::internal::Taken;
 use qlab_loadgen::run::{Moment, Outcome, RunError};
 use qlab_loadgen::share::Share;
 use qlab_report::Interference;
-use qlab_report::internal::Sampled;
+use qlab_report::format::operations::Sampled;
 use qlab_timed::packed::{Histories, PIECE_OPERATIONS, Packed};
 use qlab_timed::sample::Sampler;
 use tokio::sync::mpsc::Sender;

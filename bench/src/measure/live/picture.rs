@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use qlab_report::numbers::{count, nanoseconds};
+use qlab_report::format::numbers::{count, nanoseconds};
 
 use super::Second;
 

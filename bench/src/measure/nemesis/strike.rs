@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use qlab_report::numbers::nanoseconds;
+use qlab_report::format::numbers::nanoseconds;
 
 use super::roles::Roles;
 use crate::cluster::disturbance::{Disturbance, joint_loss};

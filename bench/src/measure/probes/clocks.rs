@@ -17,7 +17,7 @@ use std::time::Duration;
 use qlab_host::control::Status;
 use qlab_loadgen::run::Moment;
 use qlab_report::Verdict;
-use qlab_report::numbers::nanoseconds;
+use qlab_report::format::numbers::nanoseconds;
 
 use super::{Evidence, Probe, Probed};
 use crate::cluster::{Cluster, Instruction, until};

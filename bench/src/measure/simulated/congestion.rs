@@ -1,7 +1,7 @@
 //! Congestion controllers and windows between distant sites.
 
 use qlab_report::Cell;
-use qlab_report::internal::limiting_share;
+use qlab_report::format::congestion::limiting_share;
 use qlab_transport::STREAM_WINDOW_BYTES;
 
 use super::{FAST, simulate};

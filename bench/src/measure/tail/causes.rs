@@ -26,7 +26,7 @@ use std::ops::Range;
 
 use qlab_host::trace::Passage;
 use qlab_loadgen::trace::Exchange;
-use qlab_report::tail::{Cause, Stages};
+use qlab_report::format::tail::{Cause, Stages};
 use qlab_trace::{Stall, StallKind};
 
 use super::distances::Flight;

@@ -10,7 +10,7 @@ mod units;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use qlab_report::internal::TableLine;
+use qlab_report::format::lines::TableLine;
 
 use super::measured::{Measured, is_gap, is_time};
 use super::names::site_name;

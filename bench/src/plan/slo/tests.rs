@@ -1,5 +1,5 @@
 use qlab_loadgen::{recorder::Times, window::Window};
-use qlab_report::internal::AtSite;
+use qlab_report::format::by_site::AtSite;
 use qlab_report::{Clock, FaultEffect, Quantiles};
 
 use super::*;
@@ -163,7 +163,9 @@ fn a_search_is_bounded_by_the_figures_of_its_table() {
         let faults =
             vec![FaultEffect { kind, at_ns, until_ns, answered, recovered_ns, ..Default::default() }];
         let cells = [step.clone(), Cell { fault_schedule: Some("overload".into()), faults, ..step.clone() }];
-        slo.parse::<Slo>().unwrap().misses_of_search(qlab_report::capacity::capacities(&cells).first())
+        slo.parse::<Slo>()
+            .unwrap()
+            .misses_of_search(qlab_report::analysis::capacity::capacities(&cells).first())
     };
     assert!(misses("capacity=1k,overload=0.80×,drained=1s,undrained=0", Some(3_000 * MS)).is_empty());
     assert_eq!(misses("capacity=1001,overload=0.81,drained=999ms", Some(3_000 * MS)).len(), 3);

@@ -1,7 +1,7 @@
 //! Measurements in which another replica than the planned one has led.
 
 use qlab_report::Verdict;
-use qlab_report::capacity::capacities;
+use qlab_report::analysis::capacity::capacities;
 
 use super::script::{Event, Ran, Script, plan};
 

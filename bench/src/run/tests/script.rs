@@ -8,8 +8,8 @@ use anyhow::{bail, ensure};
 use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::recorder::Recorder;
 use qlab_loadgen::window::Window;
-use qlab_report::internal::Turn;
-use qlab_report::manifest::FORMAT;
+use qlab_report::format::manifest::FORMAT;
+use qlab_report::format::turn::Turn;
 use qlab_report::{Cell, Health, Manifest, Quantiles, Run, Validity, Verdict};
 use tempfile::TempDir;
 

@@ -1,7 +1,7 @@
 //! Searches for a capacity, and for the closed loop that saturates a system.
 
-use qlab_report::capacity::capacities;
-use qlab_report::place::Step;
+use qlab_report::analysis::capacity::capacities;
+use qlab_report::format::place::Step;
 use qlab_report::{Cell, Verdict};
 
 use super::script::{Event, Ran, Script, plan};

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use qlab_os::model::census::Period;
-use qlab_report::numbers::count;
+use qlab_report::format::numbers::count;
 
 use super::Broken;
 use super::responses::Responses;

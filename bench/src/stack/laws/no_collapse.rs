@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use qlab_loadgen::keys::KeyDistribution;
-use qlab_report::numbers::{bytes, count};
+use qlab_report::format::numbers::{bytes, count};
 
 use super::{Basis, Broken, quiet, siblings};
 use crate::plan::{Fault, Kind, OVERLOAD, Point};

@@ -8,7 +8,7 @@
 //! acknowledgement, if that now travels alone.
 
 use qlab_os::model::census::Census;
-use qlab_report::numbers::{bytes, count};
+use qlab_report::format::numbers::{bytes, count};
 
 use super::Broken;
 use crate::plan::Point;

@@ -15,7 +15,7 @@
 use std::time::Duration;
 
 use qlab_os::model::Work;
-use qlab_report::numbers::count;
+use qlab_report::format::numbers::count;
 use qlab_transport::internal::Congestion;
 
 use super::responses::Responses;

@@ -17,7 +17,7 @@ use qlab_loadgen::window::Window;
 use qlab_products::client::{Client, Failure, Lifetime, Pending, Read};
 use qlab_products::contact::Contact;
 use qlab_products::maelstrom::internal::Asker;
-use qlab_report::numbers::nanoseconds;
+use qlab_report::format::numbers::nanoseconds;
 use serde_json::{Value, json};
 
 pub use self::object::ObjectClients;

@@ -9,7 +9,7 @@
 //! not read every node. A capacity is judged by this lower bound, and not by its growth.
 
 use qlab_report::Verdict;
-use qlab_report::numbers::nanoseconds;
+use qlab_report::format::numbers::nanoseconds;
 use serde_json::{Value, json};
 
 use super::{Call, Kind, Ledger, Program};

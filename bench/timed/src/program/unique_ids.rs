@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use qlab_report::Verdict;
-use qlab_report::numbers::nanoseconds;
+use qlab_report::format::numbers::nanoseconds;
 use serde_json::{Value, json};
 
 use super::{Call, Kind, Ledger};

@@ -13,7 +13,7 @@ use crate::analysis::{
 };
 use crate::format::metrics::{CELL, SETTING, SYSTEM, SYSTEMS};
 
-/// Cells with the same share of reads as this cell are compared with it, instead of with [`DEFAULT`].
+/// Cells with the same share of reads as this cell are compared with it, instead of with `DEFAULT`.
 const READS: &str = "reads";
 
 const OF_SETTINGS: [&Quantity; 5] =

@@ -8,7 +8,7 @@ use crate::format::manifest::Summary;
 
 /// The verdicts and the validity of these rows in words. A step beyond the capacity that its round found is meant to fail, so its
 /// doubts are not counted. Its verdict is.
-pub fn verdicts_in_words(view: &View<'_>) -> String {
+pub(crate) fn verdicts_in_words(view: &View<'_>) -> String {
     let beyond: Vec<&Cell> = view
         .capacities()
         .iter()

@@ -124,8 +124,3 @@ impl Metric {
         self.path.iter().copied().chain(self.path.is_empty().then_some(self.id)).chain(self.part)
     }
 }
-
-/// The headings of these metrics.
-pub fn headings(metrics: impl IntoIterator<Item = Metric>) -> Vec<String> {
-    metrics.into_iter().map(|metric| metric.heading.to_owned()).collect()
-}

@@ -97,8 +97,8 @@ pub(crate) fn content(plain: &Path) -> Result<Vec<u8>, RunError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::analysis::selection::select;
     use crate::format::{run_dir::HLOG_FILE, validate::validate};
-    use crate::internal::{export, select};
     use crate::testing::{measured_cell, write_run};
 
     /// A run, and the path and content of its histograms.
@@ -117,7 +117,7 @@ mod tests {
         assert!(is_compressed(&log) && validate(&run.dir).is_empty());
         let selection = select(run, &[]).unwrap();
         for _ in 0..2 {
-            let paths = export(&selection, &results.path().join("paper")).unwrap();
+            let paths = crate::pages::export::write(&selection, &results.path().join("paper")).unwrap();
             assert_eq!(fs::read(paths.last().unwrap()).unwrap(), plain);
         }
     }

@@ -1,6 +1,6 @@
 //! Writes a run's folder row by row, and gives it its final name.
 
-pub(crate) mod resume;
+pub mod resume;
 
 use std::{
     fs::{self, File, TryLockError},
@@ -84,8 +84,7 @@ impl RunWriter {
         Self::with_origin(&Origin::Measured, None, results, manifest, plan_toml, systems, switch_names)
     }
 
-    /// The same for any origin, and for the `network` of other host machines. A prediction has the plan `PLAN-predicted-CLUSTER`. For the crates of the laboratory only.
-    #[doc(hidden)]
+    /// The same for any origin, and for the `network` of other host machines. A prediction has the plan `PLAN-predicted-CLUSTER`.
     pub fn with_origin(
         origin: &Origin,
         network: Option<&Network>,
@@ -161,14 +160,12 @@ impl RunWriter {
         append_line(&self.partial.join(COURSES_FILE), &self.labelled(course))
     }
 
-    /// Appends a sample of the operations of a measurement. For the crates of the laboratory only.
-    #[doc(hidden)]
+    /// Appends a sample of the operations of a measurement.
     pub fn append_sample(&mut self, sample: &Sample) -> Result<(), RunError> {
         append_line(&self.partial.join(SAMPLES_FILE), &self.labelled(sample))
     }
 
-    /// Appends a reading of the replicas' memory. For the crates of the laboratory only.
-    #[doc(hidden)]
+    /// Appends a reading of the replicas' memory.
     pub fn append_memory(&mut self, reading: &MemoryReading) -> Result<(), RunError> {
         append_line(&self.partial.join(MEMORY_FILE), reading)
     }
@@ -178,8 +175,7 @@ impl RunWriter {
         self.manifest.design.order.push(step);
     }
 
-    /// Records the number of rounds, if it was not known at the start. For the crates of the laboratory only.
-    #[doc(hidden)]
+    /// Records the number of rounds, if it was not known at the start.
     pub fn note_rounds(&mut self, rounds: u32) {
         self.manifest.design.rounds = rounds;
     }

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::View;
 use crate::analysis::quantity::Join;
+use crate::format::tail::Stages;
 use crate::tables::{latex::escape, layout::on_one_line, table_csv::column};
 use crate::testing::fault;
-use crate::{FaultEffect, Quantiles, tail::Stages};
+use crate::{FaultEffect, Quantiles};
 
 /// A round with most kinds of figures, each `scale` times its usual value.
 fn round(round: u32, scale: u64) -> Cell {
@@ -30,7 +31,7 @@ fn round(round: u32, scale: u64) -> Cell {
         cpu_us_per_op: real(17.0),
         messages_per_op: real(1.9),
         retries: Some(23 * scale),
-        tail: Some(crate::tail::Tail { slowest_ns: Stages::of([29 * scale; 6]), ..tail() }),
+        tail: Some(crate::format::tail::Tail { slowest_ns: Stages::of([29 * scale; 6]), ..tail() }),
         counters: [("passed".into(), 31 * scale)].into(),
         fault_schedule: Some("kill-leader@400ms".into()),
         faults: vec![FaultEffect { unavailable_ns: ns(37_000), answered: Some(41 * scale), ..fault() }],

@@ -1,14 +1,25 @@
 //! Runs in turns, from their files to their tables.
 
+use crate::tables::ratio_list::ratios;
 use std::{fs, ops::Range};
 
 use serde_json::json;
 
 use crate::View;
-use crate::comparison::{Change, compare};
-use crate::internal::*;
+use crate::analysis::comparison::{Change, compare};
+use crate::analysis::ratios::FLOOR;
+use crate::analysis::selection::select;
+use crate::format::run_dir::stored::{of_contents, read_any};
+use crate::format::turn::{Noise, Turn};
+use crate::format::validate::validate;
+use crate::pages::export::{others as other_exports, write as export};
+use crate::pages::page::write_of as write_page;
+use crate::pages::terminal::{short, tables};
+use crate::tables::answer::sentence;
+use crate::tables::comparison::{Conclusion, conclusion, text};
+use crate::tables::ratio_list::{is_precise, reach};
 use crate::testing::{assert_has, cell_of, manifest, measured_cell, stored};
-use crate::{Cell, Output, Run, ratios::FLOOR, validate::validate};
+use crate::{Cell, Output, Run};
 
 /// The first cycle of each round is replaced, and has figures that would show in any ratio.
 fn in_turns(mut cell: Cell, cycles: Range<u32>, per_s: impl Fn(u32) -> f64) -> Cell {

@@ -5,10 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use qlab_report::internal::Quantity;
-use qlab_report::internal::{Table, Turn, TurnFigure, ratio_of_rounds, ratio_of_turns};
-use qlab_report::layout::{number, word};
+use qlab_report::analysis::interval::{TurnFigure, ratio_of_rounds, ratio_of_turns};
+use qlab_report::analysis::quantity::Quantity;
+use qlab_report::format::turn::Turn;
 use qlab_report::statistics::{DIFFERENCES_MAX, Estimate, percent};
+use qlab_report::tables::builder::Table;
+use qlab_report::tables::layout::{number, word};
 use qlab_report::{Cell, Reason, Verdict};
 use serde::Serialize;
 use serde_json::json;

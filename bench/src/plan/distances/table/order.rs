@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use qlab_report::internal::TableLine;
+use qlab_report::format::lines::TableLine;
 
 use super::super::measured::{is_gap, is_time};
 use super::super::names::site_name;

@@ -15,7 +15,8 @@ use std::{env, fs};
 
 use anyhow::{Context, bail, ensure};
 use qlab_cores::{Harness, Load, systems};
-use qlab_report::internal::{COSTS_PATH, CostComparison, CostRow};
+use qlab_report::analysis::costs::CostComparison;
+use qlab_report::format::costs::{COSTS_PATH, CostRow};
 use rayon::prelude::*;
 
 use self::unsafe_counting_allocator::{Counting, allocations};

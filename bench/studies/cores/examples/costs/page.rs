@@ -4,10 +4,10 @@ use std::fs;
 
 use anyhow::Context;
 use qlab_cores::{Harness, Load, systems};
-use qlab_report::internal::CostRow;
-use qlab_report::layout::{Layout, number, word};
-use qlab_report::markdown::{self, Blocks};
-use qlab_report::numbers::count;
+use qlab_report::format::costs::CostRow;
+use qlab_report::format::numbers::count;
+use qlab_report::tables::layout::{Layout, number, word};
+use qlab_report::tables::markdown::{self, Blocks};
 
 use super::{ROOT, diagram};
 

@@ -5,7 +5,7 @@ use qlab_epidemic::{
     without_probes,
 };
 use qlab_gossip::Exchange;
-use qlab_report::numbers::wilson;
+use qlab_report::format::numbers::wilson;
 
 /// Two-sided normal quantile of 99.9 %.
 const Z_999: f64 = 3.29;

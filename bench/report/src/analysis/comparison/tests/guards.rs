@@ -1,7 +1,7 @@
 //! Wrong systems and empty measurements that must not pass. A healthy row stands beside each, so that something is always tested.
 
 use super::*;
-use crate::internal::AtSite;
+use crate::format::by_site::AtSite;
 use crate::testing::{fault, own_figures};
 use crate::{FaultEffect, Validity};
 

@@ -39,7 +39,7 @@ pub struct Mark {
     lengths: BTreeMap<String, u64>,
 }
 
-/// The content of [`RESUME_FILE`].
+/// The content of `RESUME_FILE`.
 #[derive(Serialize, Deserialize)]
 struct Checkpoint {
     mark: Mark,
@@ -57,7 +57,6 @@ pub struct Unfinished {
     lock: File,
 }
 
-#[doc(hidden)]
 impl RunWriter {
     /// What the run has now.
     pub fn mark(&self) -> Result<Mark, RunError> {
