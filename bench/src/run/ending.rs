@@ -101,6 +101,8 @@ fn without_capacity(cells: &[Cell]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use qlab_report::format::place::{Place, Step};
+
     use qlab_report::{Quantiles, Validity};
 
     use super::*;
@@ -163,6 +165,7 @@ mod tests {
     fn a_search_needs_a_rate_that_passed() {
         let step = |p99| Cell {
             cell: "a/load=open:100".into(),
+            place: Place { cell: "a".into(), steps: vec![Step::Rate], ..Place::default() },
             load: "open:100".into(),
             offered_per_s: Some(100.0),
             switches: [("objective".into(), "p99=1us".into())].into(),

@@ -1,5 +1,6 @@
 use qlab_loadgen::{recorder::Times, window::Window};
 use qlab_report::format::by_site::AtSite;
+use qlab_report::format::place::{Place, Step};
 use qlab_report::{Clock, FaultEffect, Quantiles};
 
 use super::*;
@@ -151,6 +152,7 @@ fn a_bound_holds_for_every_site_unless_it_names_one() {
 fn a_search_is_bounded_by_the_figures_of_its_table() {
     let step = Cell {
         cell: "a/load=open:1000".into(),
+        place: Place { cell: "a".into(), steps: vec![Step::Rate], ..Place::default() },
         switches: [("objective".into(), "p99=10ms".into())].into(),
         offered_per_s: Some(1e3),
         response_ns: Quantiles { p99: Some(MS), ..Quantiles::default() },
