@@ -31,7 +31,7 @@ use qlab_probes::effort::Effort;
 use qlab_products::client::{Failure, Pending, in_time};
 use qlab_products::contact::{Contact, Endpoint};
 use qlab_products::steward::State;
-use qlab_report::internal::Server;
+use qlab_report::format::cell::Server;
 use qlab_report::{Cell, Durability, Interference};
 use qlab_system::Behaviour;
 use tokio::runtime::Runtime;

@@ -12,7 +12,7 @@ use qlab_products::contact::Contact;
 use qlab_products::product::{Member, Product};
 use qlab_products::steward::State;
 use qlab_report::Interference;
-use qlab_report::internal::Server;
+use qlab_report::format::cell::Server;
 
 use super::administration::Administration;
 use super::fleet::START_TIME_MAX;

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use qlab_probes::calibration::{self, DiskTime, Found, Work};
-use qlab_report::numbers::{ABSENT, bytes, count, nanoseconds};
+use qlab_report::format::numbers::{ABSENT, bytes, count, nanoseconds};
 use serde::{Deserialize, Serialize};
 
 use super::cores::Cores;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use qlab_probes::checks;
-use qlab_report::internal::Probed;
+use qlab_report::format::conditions::Probed;
 
 use super::child;
 

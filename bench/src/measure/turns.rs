@@ -3,7 +3,6 @@
 //! A closed loop begins a turn with empty queues, and all its operations count, over the time until the last answer. An open loop has a
 //! margin of load before its window, for the cold caches, and the window goes on while the system stalls.
 
-pub(crate) mod continuous;
 mod deferred;
 mod here;
 
@@ -14,12 +13,13 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use qlab_loadgen::clock::{monotonic_ns, nanoseconds};
 use qlab_loadgen::run::{Glance, Joined, Moment, Offer, Spec, Taken};
-use qlab_report::internal::{Noise, Server, Turn};
+use qlab_report::format::cell::Server;
+use qlab_report::format::turn::{Noise, Turn};
 use serde::{Deserialize, Serialize};
 
-use self::continuous::Disagreement;
 use self::deferred::Deferred;
 use self::here::Here;
+use super::continuous::{self, Disagreement};
 use super::generators::{Generators, Loaded, Offering, WATCH_INTERVAL};
 use super::saturation::Saturation;
 use super::watcher::Watcher;

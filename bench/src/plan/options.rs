@@ -7,8 +7,7 @@ use schemars::generate::SchemaSettings;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::System;
-use super::subject::adapter;
+use super::{System, subject};
 
 /// One option.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,13 +25,8 @@ pub struct SystemOption {
 impl System {
     /// Its options, in the order of their fields; none if it does not describe them.
     pub fn options(self) -> Vec<SystemOption> {
-        let describe = match (adapter(self.name()), self.outsider()) {
-            (Some(adapter), _) => Some(adapter.schema),
-            (None, Some(outsider)) => outsider.schema,
-            (None, None) => self.entry().and_then(|entry| entry.schema),
-        };
         let mut options = Vec::new();
-        if let Some(describe) = describe {
+        if let Some(describe) = subject::schema(self) {
             // `properties` is sorted by name. In the schema for serializing, `required` has all fields in order.
             let mut settings = SchemaSettings::default().for_serialize();
             settings.inline_subschemas = true;

@@ -1,17 +1,16 @@
 //! `network.json`: the paths between the host machines of a run.
 
-use std::path::Path;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::numbers::nanoseconds;
-use super::run_dir::{RunError, json_error, read_if_exists};
+
 use crate::Manifest;
 
 /// The file exists only if the run used other host machines.
 pub(crate) const NETWORK_FILE: &str = "network.json";
-/// Two round trips are of the same path if they differ by at most this share of the longer one, or by [`SLACK`].
+/// Two round trips are of the same path if they differ by at most this share of the longer one, or by `SLACK`.
 const DIFFERENCE_MAX: f64 = 0.2;
 const SLACK: Duration = Duration::from_millis(1);
 
@@ -37,13 +36,6 @@ pub struct NetworkHost {
 }
 
 impl Network {
-    /// That of the run in a folder; `None` if it has none.
-    pub fn read(dir: &Path) -> Result<Option<Self>, RunError> {
-        let path = dir.join(NETWORK_FILE);
-        let bytes = if dir.is_dir() { read_if_exists(&path)? } else { None };
-        bytes.map(|bytes| serde_json::from_slice(&bytes).map_err(json_error(&path))).transpose()
-    }
-
     /// The same for a run whose files `read` returns by name. A repository may lack the file.
     pub fn of_contents(read: &dyn Fn(&str) -> std::io::Result<Vec<u8>>) -> Option<Self> {
         serde_json::from_slice(&read(NETWORK_FILE).ok()?).ok()
@@ -62,7 +54,7 @@ impl Network {
     }
 
     /// A path whose round trip is another one than in an `earlier` network, in words.
-    pub fn changed_path(&self, earlier: &Self) -> Option<String> {
+    pub(crate) fn changed_path(&self, earlier: &Self) -> Option<String> {
         let time = |us: u64| nanoseconds(1e3 * us as f64);
         self.hosts.iter().zip(&earlier.hosts).find_map(|(from, before)| {
             let mut paths = self.hosts.iter().zip(from.round_trips_us.iter().zip(&before.round_trips_us));
@@ -142,7 +134,7 @@ impl Hardware<'_> {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::manifest::Host;
+    use crate::format::manifest::Host;
     use crate::{Machine, testing::manifest};
 
     /// Two host machines with so many cores, under a controller with so many.

@@ -17,7 +17,7 @@ use qlab_products::contact::{Contact, Endpoint};
 use qlab_products::guard::{Allowance, Ceiling, STEPS_PER_ROOM};
 use qlab_products::product::Product;
 use qlab_products::steward::Survey;
-use qlab_report::numbers::bytes;
+use qlab_report::format::numbers::bytes;
 
 use super::examination::Examination;
 use crate::agent::generator::Target;

@@ -10,7 +10,7 @@ use qlab_products::client::{Failure, in_time, let_close};
 use qlab_products::contact::Contact;
 use qlab_products::product::Product;
 use qlab_products::steward::{Condition, Steward};
-use qlab_report::numbers::bytes;
+use qlab_report::format::numbers::bytes;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 

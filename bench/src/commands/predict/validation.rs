@@ -16,8 +16,9 @@ use anyhow::{Context, ensure};
 use indicatif::ProgressBar;
 use qlab_loadgen::{arrivals::Load as Offered, run::Spec, window::Window};
 use qlab_probes::calibration::{Work, reference};
-use qlab_report::study::{FORMAT, Findings};
-use qlab_report::{Cell, Reason, Study, Verdict, utc};
+use qlab_report::format::study::{FORMAT, Findings};
+use qlab_report::format::utc;
+use qlab_report::{Cell, Reason, Study, Verdict};
 
 use super::accuracy::{Compared, summary};
 use super::cases::{self, Case};

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use qlab_gossip::{Config, Exchange, Operation};
 use qlab_report::Quartet;
-use qlab_report::numbers::{Z_95, wilson};
+use qlab_report::format::numbers::{Z_95, wilson};
 use qlab_studies::epidemic::{self, Network, ROUNDS_MAX, Spread, World};
 use serde_json::{Value, json};
 

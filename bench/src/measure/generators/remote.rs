@@ -8,7 +8,7 @@ use qlab_loadgen::history::Piece;
 use qlab_loadgen::run::{Moment, Outcome, RunError, Taken};
 use qlab_loadgen::share::Share;
 use qlab_report::Interference;
-use qlab_report::internal::Sampled;
+use qlab_report::format::operations::Sampled;
 use qlab_workloads::packed::{Histories, PIECE_OPERATIONS, Packed};
 use qlab_workloads::sample::Sampler;
 use tokio::sync::mpsc::Sender;

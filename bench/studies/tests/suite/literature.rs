@@ -1,6 +1,7 @@
 //! Compares the number of rounds that an update takes to reach all nodes, and the error rate of SWIM, with the literature.
 
 use qlab_gossip::Exchange;
+use qlab_report::format::numbers::wilson;
 use qlab_report::numbers::wilson;
 use qlab_studies::epidemic::{
     Errors, Network, Spread, World, errors, expected_rounds, expected_unanswered, mean_field_rounds, spread,

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::*;
+use crate::View;
 use crate::analysis::quantity::Join;
+use crate::format::tail::Stages;
 use crate::tables::{latex::escape, layout::on_one_line, table_csv::column};
 use crate::testing::fault;
-use crate::{FaultEffect, Quantiles, tail::Stages};
+use crate::{FaultEffect, Quantiles};
 
 /// A round with most kinds of figures, each `scale` times its usual value.
 fn round(round: u32, scale: u64) -> Cell {
@@ -29,7 +31,7 @@ fn round(round: u32, scale: u64) -> Cell {
         cpu_us_per_op: real(17.0),
         messages_per_op: real(1.9),
         retries: Some(23 * scale),
-        tail: Some(crate::tail::Tail { slowest_ns: Stages::of([29 * scale; 6]), ..tail() }),
+        tail: Some(crate::format::tail::Tail { slowest_ns: Stages::of([29 * scale; 6]), ..tail() }),
         counters: [("passed".into(), 31 * scale)].into(),
         fault_schedule: Some("kill-leader@400ms".into()),
         faults: vec![FaultEffect { unavailable_ns: ns(37_000), answered: Some(41 * scale), ..fault() }],
@@ -68,7 +70,7 @@ fn every_figure_of_a_row_is_equal_in_all_outputs() {
         String::from_iter(files.iter().filter(|it| it.extension().unwrap() == end).map(|it| read(it)))
     };
     // In a narrow terminal, each heading stands beside its value.
-    let terminal = tables(&cells, Some(40));
+    let terminal = tables(&View::of(&cells), Some(40));
     let beside = terminal
         .lines()
         .filter_map(|it| it.split_once("  "))
@@ -96,10 +98,10 @@ fn every_figure_of_a_row_is_equal_in_all_outputs() {
     )
     .json();
 
-    let (rounds, latex, mut found) = (cells.each_ref().map(Round::of), exported("tex"), [0; 6]);
-    for figure in Quantity::listed().flat_map(|it| it.each(&rounds[1])) {
+    let (rounds, latex, mut found) = (cells.each_ref(), exported("tex"), [0; 6]);
+    for figure in Quantity::listed().flat_map(|it| it.each(rounds[1])) {
         // This is what --slo bounds.
-        let [Some(first), Some(median), Some(last)] = rounds.each_ref().map(|it| figure.of(it)) else {
+        let [Some(first), Some(median), Some(last)] = rounds.map(|it| figure.of(it)) else {
             continue;
         };
         let value = if figure.join() == Join::Total { first + median + last } else { median };
