@@ -1,12 +1,13 @@
 //! Tests with members of the cluster that violate the transport's rules.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_kernel::NodeId;
 use qlab_kernel::limits::FRAME_BYTES_MAX;
-use quinn_proto::{ConnectionError, Dir, StreamId};
+use quinn_proto::{ClientConfig, ConnectionError, ConnectionId, Dir, StreamId};
 
 use crate::connection::CloseReason;
 use crate::network::{Change, LinkId, Network, clock};
@@ -30,6 +31,10 @@ impl Attack {
     }
 
     fn dial(plane: Plane) -> Self {
+        Self::dial_with(plane, |_| {})
+    }
+
+    fn dial_with(plane: Plane, change: impl FnOnce(&mut ClientConfig)) -> Self {
         let [identity, other] = [(); 2].map(|()| Identity::generate().unwrap());
         let [socket, other_socket] =
             [(); 2].map(|()| Socket::bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap());
@@ -46,7 +51,8 @@ impl Attack {
         let roster = Roster::new("hostile", replicas, clients).unwrap();
         let mut attacker = Network::open(other_socket, &other, None, None).unwrap();
         let replica = roster.replicas()[0];
-        let config = quic::client_config(&other, &roster, plane, &replica).unwrap();
+        let mut config = quic::client_config(&other, &roster, plane, &replica).unwrap();
+        change(&mut config);
         let link = attacker.dial(config, replica.address).unwrap();
         let victim = Endpoint::start(socket, identity, roster, Options::default()).unwrap();
         Self { victim, attacker, link }
@@ -168,4 +174,16 @@ fn a_handshake_whose_last_packet_is_read_after_its_deadline_only_times_out() {
     let counts = attack.victim.counts();
     assert_eq!((counts.refused_handshake_timeout, counts.connections, arrivals.len()), (1, 0, 0));
     assert_eq!(attack.closed_with(), CloseReason::Timeout as u64);
+}
+
+#[test]
+fn a_first_packet_with_an_identifier_of_the_accepting_side_gets_no_answer() {
+    let late = || ConnectionId::new(&[7; quic::CONNECTION_ID_BYTES]);
+    let mut attack =
+        Attack::dial_with(Plane::Client, |config| _ = config.initial_dst_cid_provider(Arc::new(late)));
+    for _ in 0..100 {
+        attack.turn();
+    }
+    let (datagrams, _) = attack.attacker.heard(attack.link).unwrap();
+    assert_eq!(datagrams, 0);
 }

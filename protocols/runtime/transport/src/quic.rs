@@ -23,7 +23,7 @@ const ALERT_UNKNOWN_KEY: u8 = 49;
 /// The TLS alert `no_application_protocol`.
 const ALERT_NO_PROTOCOL: u8 = 120;
 /// Length of connection identifiers. They distinguish the connections on one port and only have to be free of collisions.
-const CONNECTION_ID_BYTES: usize = 8;
+pub(crate) const CONNECTION_ID_BYTES: usize = 8;
 /// Length of the identifier in the first packet of a client, which must be unpredictable (RFC 9000 §7.2).
 const FIRST_ID_BYTES: usize = 20;
 /// A server name is required. It is neither sent nor checked.

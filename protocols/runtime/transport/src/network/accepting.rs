@@ -13,6 +13,11 @@ use crate::tuning::{HANDSHAKES_MAX, Side, UNVALIDATED_HANDSHAKES_MAX};
 impl Network {
     /// Queues a handshake that another node asks for, within limits.
     pub(super) fn admit(&mut self, incoming: Incoming, now: Instant) {
+        // An identifier of this length was issued here, so the packet is a late one of a handshake that has ended. It cannot be
+        // decrypted, and whether QUIC even passes it on depends on its encrypted bytes. So it must have no effect.
+        if incoming.orig_dst_cid().len() == quic::CONNECTION_ID_BYTES {
+            return self.quic.ignore(incoming);
+        }
         let handshakes = self.handshakes + self.incoming.len();
         self.packet.clear();
         if handshakes >= HANDSHAKES_MAX {
