@@ -199,6 +199,23 @@ impl<V: Stored, C> Instances<V, C> {
         }
     }
 
+    /// If a quorum has answered and is split, the outcome depends on the slowest acceptors, which may have failed. They get as long
+    /// again as the quorum took, and then the proposer backs off. Safety does not depend on that time: a proposer may always give a
+    /// ballot up.
+    fn limit_wait_if_split(&mut self, now: Time, place: Place) {
+        let Some(attempt) = self.attempts.get(place) else { return };
+        let (Phase::Preparing { promised: agreed, rejected, .. }
+        | Phase::Accepting { accepted: agreed, rejected, .. }) = attempt.phase
+        else {
+            return;
+        };
+        if !rejected.is_empty() && agreed.union(rejected).len() >= self.quorum {
+            let sent_at = attempt.resend.sent_at();
+            let until = now + now.since(sent_at).max(self.back_off);
+            self.attempts.set_alarm(place, until.min(sent_at + self.retry_interval));
+        }
+    }
+
     /// Waits for a random time that grows with each rejection, so that one of the competing proposers succeeds.
     pub(crate) fn back_off(&mut self, now: Time, place: Place) {
         let Some(attempt) = self.attempts.get_mut(place) else { return };
@@ -344,6 +361,7 @@ pub(crate) trait RegisterProtocol:
                 }
             }
         }
+        self.instances().limit_wait_if_split(now, place);
     }
 
     /// Begins a phase: sends its question to all acceptors, this replica's own one included. The callers state why the question may

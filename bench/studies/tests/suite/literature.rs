@@ -2,7 +2,6 @@
 
 use qlab_gossip::Exchange;
 use qlab_report::format::numbers::wilson;
-use qlab_report::format::numbers::wilson;
 use qlab_studies::epidemic::{
     Errors, Network, Spread, World, errors, expected_rounds, expected_unanswered, mean_field_rounds, spread,
     without_probes,
