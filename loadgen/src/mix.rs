@@ -7,32 +7,39 @@ use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
 
 /// Class of an operation as its caller sees it; each class has its own histograms.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    strum::EnumIter,
+    strum::IntoStaticStr,
+    strum::EnumCount,
+    strum::VariantArray,
+)]
 #[repr(u8)]
+#[strum(serialize_all = "lowercase")]
 pub enum Class {
     /// Reads a key.
     Read,
     /// Puts a new value under a key.
     Write,
     /// Reads a key, then replaces what it read by compare-and-set: two commands, one wait.
+    #[strum(serialize = "rmw")]
     ReadModifyWrite,
     /// Acquires a lock and releases it: two commands one after the other, one wait.
     Lock,
 }
 
 impl Class {
-    /// Every class, in the order of its number.
-    pub const ALL: [Self; 4] = [Self::Read, Self::Write, Self::ReadModifyWrite, Self::Lock];
-
     /// Name in tables and files.
     #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Read => "read",
-            Self::Write => "write",
-            Self::ReadModifyWrite => "rmw",
-            Self::Lock => "lock",
-        }
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 
     /// Whether it changes its key.

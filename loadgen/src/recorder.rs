@@ -19,6 +19,7 @@ mod progress;
 mod records;
 
 use serde::{Deserialize, Serialize};
+use strum::EnumCount;
 
 use self::by_group::GroupRecord;
 pub use self::by_group::Silence;
@@ -48,7 +49,7 @@ pub struct Times {
 pub struct Recorder {
     window: Window,
     slice_ns: u64,
-    classes: [ClassRecord; Class::ALL.len()],
+    classes: [ClassRecord; Class::COUNT],
     slices: Vec<Slice>,
     answers: Answers,
     hand_overs: HandOvers,

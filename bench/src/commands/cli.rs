@@ -13,6 +13,7 @@ use clap_complete::Shell;
 use qlab_machines::MachineKind;
 use qlab_report::Durability;
 use qlab_report::analysis::objective::Objective;
+use strum::VariantNames;
 
 use crate::ab::AbArgs;
 use crate::agent::AgentArgs;
@@ -228,7 +229,7 @@ pub struct CellArgs {
     pub workload: Vec<String>,
     /// State machine that is replicated: a key-value store, or locks, where each operation acquires and releases one [default:
     /// kv].
-    #[arg(long, value_name = "NAME", value_parser = names(MachineKind::ALL.map(MachineKind::name)))]
+    #[arg(long, value_name = "NAME", value_parser = names(MachineKind::VARIANTS.iter().copied()))]
     pub machine: Option<String>,
     /// What an operation does if its lock is held: queue waits for it, try ends without it [default: queue].
     #[arg(long, value_name = "HOW,…")]
@@ -249,7 +250,7 @@ pub struct CellArgs {
     pub(crate) groups: Vec<String>,
     /// Durability of an acknowledged write: with fdatasync it survives a power failure, with buffered the end of the process,
     /// with memory neither [default: fdatasync].
-    #[arg(long, value_parser = names(Durability::ALL.map(Durability::name)))]
+    #[arg(long, value_parser = names(Durability::VARIANTS.iter().copied()))]
     pub durability: Option<String>,
     /// Size of a value in bytes, 8 to 131072, or a range such as 64-1024; larger values allow fewer keys and fewer outstanding requests [default: 256].
     #[arg(long, value_name = "BYTES,…")]

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use clap::Args;
 use qlab_report::format::prediction::Doubled;
+use strum::IntoEnumIterator;
 
 use crate::agent::processes::{ALL_BYTES, allocator_settings};
 use crate::cli::RunArgs;
@@ -117,7 +118,7 @@ impl PredictArgs {
                 );
             }
             let doubled =
-                Vec::from_iter(served.iter().flat_map(|point| Doubled::ALL.map(|it| point.doubling(it))));
+                Vec::from_iter(served.iter().flat_map(|point| Doubled::iter().map(|it| point.doubling(it))));
             plan.points.extend(doubled);
         }
         Ok((plan, blueprint))

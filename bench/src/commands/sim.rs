@@ -19,6 +19,7 @@ use qlab_report::format::campaign;
 use qlab_report::format::{numbers, utc};
 use qlab_report::{Campaign, Code};
 use qlab_system::Keys;
+use strum::IntoEnumIterator;
 
 use crate::common::clock::{Stopwatch, milliseconds};
 use crate::common::interrupt::Interrupt;
@@ -154,7 +155,7 @@ fn seeds(text: &str) -> Result<Range<u64>, String> {
 }
 
 fn machine_kind(text: &str) -> Result<MachineKind, String> {
-    let known = qlab_input::name(text, MachineKind::ALL, |kind| kind.name());
+    let known = qlab_input::name(text, MachineKind::iter(), |kind| kind.name());
     known.map_or_else(|| text.parse().map_err(|error| format!("{error}")), Ok)
 }
 

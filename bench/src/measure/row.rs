@@ -17,6 +17,7 @@ use qlab_report::{
     Verdict,
 };
 use qlab_system::Counter;
+use strum::IntoEnumIterator;
 
 use crate::cluster::used::Used;
 use crate::common::clock::milliseconds;
@@ -231,7 +232,7 @@ pub fn latencies(cell: &Cell, measured: &Measurement, start: Duration) -> Vec<La
     ];
     let visible =
         measured.probed.visibility.iter().map(|it| (Class::Write, LatencyKind::Visible, &it.visible_ns));
-    let all = Class::ALL.into_iter().flat_map(of_class).chain(of_locks).chain(visible);
+    let all = Class::iter().flat_map(of_class).chain(of_locks).chain(visible);
     let measured = all.filter(|(.., histogram)| !histogram.is_empty());
     let record = |(class, kind, histogram): (Class, LatencyKind, &Histogram<u64>)| LatencyRecord {
         key: cell.key(),

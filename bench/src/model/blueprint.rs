@@ -8,6 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use qlab_probes::calibration::{Processor, Work};
+use strum::IntoEnumIterator;
 
 use self::reader::Reader;
 use super::machine::{Machine, StatedDisk, quoted, quoted_time};
@@ -130,7 +131,8 @@ impl Blueprint {
             text += &format!("{key} = {}\n", quoted(&value));
         }
         text += "\n[costs]\n";
-        for (work, key) in Work::ALL {
+        for work in Work::iter() {
+            let key = work.key();
             text.extend(
                 self.processor
                     .0

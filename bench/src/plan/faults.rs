@@ -262,6 +262,7 @@ impl fmt::Display for Schedule {
 mod tests {
     use proptest::{collection, prelude::*, sample};
     use qlab_system::Behaviour;
+    use strum::EnumCount;
 
     use super::*;
 
@@ -349,7 +350,7 @@ mod tests {
             _ => None,
         });
         let behaviours: Vec<_> = behaviours.collect();
-        assert_eq!(behaviours.len(), Behaviour::ALL.len());
+        assert_eq!(behaviours.len(), Behaviour::COUNT);
         for (name, behaviour) in behaviours {
             assert_eq!(name, format!("{}-leader", behaviour.name()));
             let schedule: Schedule = format!("{name}@1s/2s").parse().unwrap();

@@ -5,6 +5,7 @@ use std::time::Duration;
 use qlab_loadgen::mix::Mix;
 use qlab_report::{Durability, Verdict};
 use qlab_transport::Congestion;
+use strum::{IntoEnumIterator, VariantNames};
 
 use super::groups::GROUPS_MAX;
 use super::point::NOT_IN_NAMES;
@@ -163,18 +164,15 @@ impl Point {
 
 fn durability(value: &Scalar) -> Result<Durability, String> {
     let name: String = value.word()?;
-    let known = qlab_input::name(&name, Durability::ALL, |class| class.name());
+    let known = qlab_input::name(&name, Durability::iter(), |class| class.name());
     known.ok_or_else(|| {
-        format!(
-            "unknown durability {name:?}; choose one of {}",
-            Durability::ALL.map(Durability::name).join(", ")
-        )
+        format!("unknown durability {name:?}; choose one of {}", Durability::VARIANTS.join(", "))
     })
 }
 
 fn congestion(name: &str) -> Result<Congestion, String> {
-    qlab_input::name(name, Congestion::ALL, |it| it.name()).ok_or_else(|| {
-        let names = Congestion::ALL.map(Congestion::name).join(", ");
+    qlab_input::name(name, Congestion::iter(), |it| it.name()).ok_or_else(|| {
+        let names = Congestion::VARIANTS.join(", ");
         format!("unknown congestion controller {name:?}; choose one of {names}")
     })
 }

@@ -17,12 +17,13 @@ use qlab_report::analysis::quantity::{Better, Quantity};
 use qlab_report::format::metrics::Unit;
 use qlab_report::format::numbers::nanoseconds;
 use qlab_report::format::quantiles::samples;
+use strum::VariantArray;
 
 /// Where an operation without an answer sorts among response times: after the longest that can be recorded.
 const UNANSWERED_NS: u64 = 2 * LATENCY_NS_MAX;
 /// The operations whose response times a term can bound, each with the word before its quantile.
 const SCOPES: [Scope; 3] =
-    [("read", &[Class::Read]), ("write", &[Class::Write, Class::ReadModifyWrite]), ("", &Class::ALL)];
+    [("read", &[Class::Read]), ("write", &[Class::Write, Class::ReadModifyWrite]), ("", Class::VARIANTS)];
 
 type Scope = (&'static str, &'static [Class]);
 

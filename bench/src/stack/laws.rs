@@ -28,36 +28,26 @@ use super::runs::{Failure, Load, Offer, Run};
 /// The share of the assumed capacity below which a corrected one replaces a run with faults.
 const CORRECTION_MIN: f64 = 0.8;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter, strum::IntoStaticStr)]
 pub(crate) enum Law {
     /// The run passes the consistency check of `qlab run`.
+    #[strum(serialize = "verdict")]
     Verdict,
+    #[strum(serialize = "no collapse")]
     NoCollapse,
+    #[strum(serialize = "recovery")]
     Recovery,
+    #[strum(serialize = "bounded retries")]
     BoundedRetries,
+    #[strum(serialize = "harmless minority")]
     HarmlessMinority,
+    #[strum(serialize = "quiet afterwards")]
     QuietAfterwards,
 }
 
 impl Law {
-    pub(crate) const ALL: [Self; 6] = [
-        Self::Verdict,
-        Self::NoCollapse,
-        Self::Recovery,
-        Self::BoundedRetries,
-        Self::HarmlessMinority,
-        Self::QuietAfterwards,
-    ];
-
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::Verdict => "verdict",
-            Self::NoCollapse => "no collapse",
-            Self::Recovery => "recovery",
-            Self::BoundedRetries => "bounded retries",
-            Self::HarmlessMinority => "harmless minority",
-            Self::QuietAfterwards => "quiet afterwards",
-        }
+    pub(crate) fn name(self) -> &'static str {
+        self.into()
     }
 }
 

@@ -8,6 +8,7 @@ use laboratory::measure::nemesis::Nemesis;
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_system::Behaviour;
 use serde_json::Value;
+use strum::IntoEnumIterator;
 use tempfile::TempDir;
 
 use crate::predict::{FAST, predict};
@@ -61,7 +62,7 @@ fn raft_loses_no_write_with_a_partition_a_slow_disk_and_a_lossy_link() {
 
 #[test]
 fn correct_replicas_agree_whatever_the_primary_does_and_count_its_invalid_signatures() {
-    for behaviour in Behaviour::ALL {
+    for behaviour in Behaviour::iter() {
         let fault = format!("{}-leader@500ms/2s", behaviour.name());
         let cell = survived("pbft", &fault, "--load open:100 --measure 2600ms");
         assert!(
@@ -73,7 +74,7 @@ fn correct_replicas_agree_whatever_the_primary_does_and_count_its_invalid_signat
 
 #[test]
 fn pbft_answers_in_time_whatever_the_primary_does_and_replaces_one_that_ignores_requests() {
-    for behaviour in Behaviour::ALL {
+    for behaviour in Behaviour::iter() {
         let flags = "--system pbft --load open:50 --connections 4 --measure 4s";
         let cell = &predict(FAST, &format!("{flags} --faults {}-leader@500ms/3s", behaviour.name()))[0];
         assert!(

@@ -5,6 +5,7 @@ use qlab_report::View;
 use qlab_report::pages::terminal::tables;
 use qlab_system::Behaviour;
 use serde_json::Value;
+use strum::IntoEnumIterator;
 
 use crate::{list, run, temp_dir};
 
@@ -25,7 +26,7 @@ fn victims(faults: &str, measure: &str) -> Vec<Option<u64>> {
 #[test]
 fn jolteon_is_linearizable_under_each_byzantine_fault_of_a_numbered_replica() {
     let fault = |(turn, it): (u32, Behaviour)| format!("{}:2@{}ms/800ms", it.name(), 800 * turn);
-    let faults = Vec::from_iter((1..).zip(Behaviour::ALL).map(fault));
+    let faults = Vec::from_iter((1..).zip(Behaviour::iter()).map(fault));
     assert_eq!(victims(&faults.join(","), "5s"), [Some(2); 5]);
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use qlab_trace::Sample;
 use serde::{Deserialize, Serialize};
+use strum::IntoEnumIterator;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::growth::{self, LOOKS};
@@ -68,7 +69,7 @@ pub struct Taken {
 impl Taken {
     /// Those answered in the window.
     fn operations(&self) -> u64 {
-        Class::ALL.iter().map(|class| self.recorder.class(*class).completed).sum()
+        Class::iter().map(|class| self.recorder.class(class).completed).sum()
     }
 }
 
@@ -282,7 +283,7 @@ impl Glance {
     /// Without a generator.
     #[must_use]
     pub fn of(taken: &[Taken]) -> Self {
-        let records = || taken.iter().flat_map(|it| Class::ALL.map(|class| it.recorder.class(class)));
+        let records = || taken.iter().flat_map(|it| Class::iter().map(|class| it.recorder.class(class)));
         let mut all = taken[0].recorder.progress(0);
         taken[1..].iter().for_each(|it| all.merge(&it.recorder.progress(0)));
         let response = Some(&all.response).filter(|it| !it.is_empty());

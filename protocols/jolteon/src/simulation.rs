@@ -23,6 +23,7 @@ use qlab_keys::{Authentication, Keyring};
 use qlab_system::{Behaviour, Byzantine};
 use rand::RngExt;
 use rand_pcg::Pcg32;
+use strum::VariantArray;
 
 use crate::config::{CommitRule, Config, Leader};
 use crate::message::Message;
@@ -166,7 +167,7 @@ impl Subject for Jolteon {
         Some(if chance.random_ratio(4, 5) {
             Box::new(adversary::Adversary::drawn(seat, config, chance))
         } else {
-            byzantine::begin(pick(chance, &Behaviour::ALL), seat, config)
+            byzantine::begin(pick(chance, Behaviour::VARIANTS), seat, config)
         })
     }
 

@@ -12,6 +12,7 @@ use qlab_kernel::{Effects, Input, Seat, Time};
 use qlab_system::{Behaviour, Byzantine, System};
 use rand::SeedableRng;
 use rand_pcg::Pcg32;
+use strum::IntoEnumIterator;
 
 /// Prefix of the lines on standard input that control the behaviour. The name of a behaviour follows, or nothing to end it.
 const ORDER: &str = "lie ";
@@ -30,8 +31,7 @@ impl OrderedBehaviour {
     /// Takes a line if it is an order, which holds from now on. Returns whether it was one.
     pub(crate) fn take(&self, line: &str) -> bool {
         let Some(name) = line.strip_prefix(ORDER) else { return false };
-        *self.0.lock().expect(LOCK_IS_VALID) =
-            Behaviour::ALL.into_iter().find(|behaviour| behaviour.name() == name);
+        *self.0.lock().expect(LOCK_IS_VALID) = Behaviour::iter().find(|behaviour| behaviour.name() == name);
         true
     }
 
@@ -130,7 +130,7 @@ mod tests {
     #[test]
     fn only_orders_change_the_behaviour() {
         let ordered = OrderedBehaviour::default();
-        for behaviour in Behaviour::ALL {
+        for behaviour in Behaviour::iter() {
             assert!(ordered.take(&order(Some(behaviour))));
             assert_eq!(ordered.now(), Some(behaviour));
         }

@@ -12,6 +12,7 @@ use qlab_parts::config::Describe;
 use qlab_system::{
     About, Behaviour, ClientRules, Counter, Eventual, Formulas, Options, OptionsError, System,
 };
+use strum::IntoEnumIterator;
 
 use crate::systems::NAMES;
 use crate::{options, process, with_system};
@@ -128,7 +129,7 @@ fn configure<S: System>(options: &Options, replicas: usize) -> Result<Configured
         let seat = || Seat { me: NodeId(0), members: NodeSet::first(replicas), seed: 0 };
         S::ABOUT.tolerates_byzantine && S::misbehave(*behaviour, seat(), &config).is_some()
     };
-    let behaviours = Behaviour::ALL.into_iter().filter(has).collect();
+    let behaviours = Behaviour::iter().filter(has).collect();
     Ok(Configured { eventual: S::eventual(&config, replicas), client_rules, behaviours })
 }
 

@@ -4,13 +4,29 @@ use std::collections::BTreeMap;
 
 use qlab_os::model::{Cost, Costs, Reference, Waking};
 use serde::{Deserialize, Serialize};
+use strum::EnumCount;
 
 use super::passes::three_digits;
 use super::{reference, with_tail};
 
 /// What takes time. [`Costs`] has the meanings.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    strum::EnumIter,
+    strum::IntoStaticStr,
+    strum::EnumCount,
+    strum::VariantNames,
+)]
 #[expect(missing_docs, reason = "`Costs` states the meanings")]
+#[strum(serialize_all = "snake_case")]
 pub enum Work {
     ReferenceWork,
     Warming,
@@ -41,35 +57,10 @@ pub enum Work {
 }
 
 impl Work {
-    /// All, each with its key in a cluster file.
-    pub const ALL: [(Self, &'static str); 26] = [
-        (Self::ReferenceWork, "reference_work"),
-        (Self::Warming, "warming"),
-        (Self::Send, "send"),
-        (Self::SendPerKb, "send_per_kb"),
-        (Self::SendRefill, "send_refill"),
-        (Self::Look, "look"),
-        (Self::Receive, "receive"),
-        (Self::ReceivePerKb, "receive_per_kb"),
-        (Self::ReceiveRefill, "receive_refill"),
-        (Self::Switch, "switch"),
-        (Self::NapSignal, "nap_signal"),
-        (Self::NapRefill, "nap_refill"),
-        (Self::NapDelay, "nap_delay"),
-        (Self::NapDelayP99, "nap_delay_p99"),
-        (Self::SleepSignal, "sleep_signal"),
-        (Self::SleepRefill, "sleep_refill"),
-        (Self::SleepDelay, "sleep_delay"),
-        (Self::SleepDelayP99, "sleep_delay_p99"),
-        (Self::RestSignal, "rest_signal"),
-        (Self::RestRefill, "rest_refill"),
-        (Self::RestDelay, "rest_delay"),
-        (Self::RestDelayP99, "rest_delay_p99"),
-        (Self::CachedWrite, "cached_write"),
-        (Self::CachedWritePerKb, "cached_write_per_kb"),
-        (Self::SyncedWrite, "synced_write"),
-        (Self::SyncedWritePerKb, "synced_write_per_kb"),
-    ];
+    /// Its key in a cluster file.
+    pub fn key(self) -> &'static str {
+        self.into()
+    }
 
     /// Whether it is a time of waiting, which a faster core does not shorten.
     pub(super) const fn is_delay(self) -> bool {
@@ -85,7 +76,7 @@ pub struct Processor(pub BTreeMap<Work, u64>);
 impl Processor {
     /// Whether it has every time.
     pub fn is_complete(&self) -> bool {
-        self.0.len() == Work::ALL.len()
+        self.0.len() == Work::COUNT
     }
 
     /// Takes the times that it lacks from another processor, and converts them to its own speed.

@@ -10,6 +10,7 @@ use hdrhistogram::{
     serialization::interval_log::{IntervalLogIterator, LogEntry, LogIteratorError},
 };
 use qlab_statistics::histograms;
+use strum::{IntoEnumIterator, VariantArray};
 
 use crate::CellKey;
 
@@ -23,7 +24,19 @@ const MAX_DIVISOR_NS: f64 = 1e6;
 const PART_DIGITS: u8 = 2;
 
 /// The latency that a histogram contains.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    strum::EnumIter,
+    strum::IntoStaticStr,
+    strum::VariantArray,
+)]
+#[strum(serialize_all = "kebab-case")]
 pub enum LatencyKind {
     /// From the intended start to the reply.
     Response,
@@ -41,20 +54,9 @@ pub enum LatencyKind {
 }
 
 impl LatencyKind {
-    /// All kinds.
-    pub const ALL: [Self; 6] =
-        [Self::Response, Self::Service, Self::Lag, Self::HandOff, Self::Freed, Self::Visible];
-
     /// The name in tags.
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Response => "response",
-            Self::Service => "service",
-            Self::Lag => "lag",
-            Self::HandOff => "hand-off",
-            Self::Freed => "freed",
-            Self::Visible => "visible",
-        }
+        self.into()
     }
 
     /// A histogram of this kind, with the precision that it has in the log and in its row. The two parts of the response time are
@@ -156,7 +158,7 @@ fn tag(record: &LatencyRecord) -> Result<String, HlogError> {
 
 /// Reads a whole log. Times are restored to the millisecond.
 pub fn read_hlog(log: &[u8]) -> Result<Vec<LatencyRecord>, HlogError> {
-    entries(log, &LatencyKind::ALL).map(|entry| Ok(entry?.0)).collect()
+    entries(log, LatencyKind::VARIANTS).map(|entry| Ok(entry?.0)).collect()
 }
 
 /// A record, and its histogram as it was encoded.
@@ -194,7 +196,7 @@ fn read_tag(tag: &str) -> Option<(CellKey, String, LatencyKind)> {
     let ([cell, system, round, class, kind] | [cell, system, round, "1", class, kind]) = parts[..] else {
         return None;
     };
-    let kind = LatencyKind::ALL.into_iter().find(|known| known.name() == kind)?;
+    let kind = LatencyKind::iter().find(|known| known.name() == kind)?;
     let key = CellKey { cell: cell.to_owned(), system: system.to_owned(), round: round.parse().ok()? };
     Some((key, class.to_owned(), kind))
 }
@@ -290,7 +292,7 @@ mod tests {
         ) {
             let records: Vec<_> = classes
                 .iter()
-                .flat_map(|(class, values)| LatencyKind::ALL.map(|kind| record(class, kind, values)))
+                .flat_map(|(class, values)| LatencyKind::iter().map(|kind| record(class, kind, values)))
                 .collect();
             prop_assert_eq!(read_hlog(&write(&records).unwrap()).unwrap(), records);
         }

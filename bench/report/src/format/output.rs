@@ -28,6 +28,7 @@ fn upgraded<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<Cel
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use strum::IntoEnumIterator;
 
     use super::*;
     use crate::testing::{any_cell, cell};
@@ -57,9 +58,7 @@ mod tests {
             assert_eq!(serde_json::to_value(reason).unwrap(), *name);
             assert_eq!(reason.name(), *name);
         });
-        Durability::ALL
-            .iter()
-            .for_each(|class| assert_eq!(serde_json::to_value(class).unwrap(), class.name()));
+        Durability::iter().for_each(|class| assert_eq!(serde_json::to_value(class).unwrap(), class.name()));
         for verdict in [Verdict::Linearizable, Verdict::Unknown, Verdict::Violated] {
             assert_eq!(serde_json::to_value(verdict).unwrap(), verdict.name());
         }

@@ -55,7 +55,8 @@ pub enum Resource {
 }
 
 /// What `--what-if` gives all machines twice as much of.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter, strum::IntoStaticStr, strum::EnumCount)]
+#[strum(serialize_all = "snake_case")]
 pub enum Doubled {
     /// The speed of each core.
     Speed,
@@ -74,13 +75,9 @@ pub enum Doubled {
 impl Doubled {
     /// The parameter and the switch of such a row.
     pub const KEY: &'static str = "doubled";
-    /// In the order of tables.
-    pub const ALL: [Self; 6] =
-        [Self::Speed, Self::Cores, Self::Bandwidth, Self::Nearness, Self::Syncs, Self::DiskBandwidth];
-
     /// The value of that parameter.
-    pub const fn name(self) -> &'static str {
-        ["speed", "cores", "bandwidth", "nearness", "syncs", "disk_bandwidth"][self as usize]
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 }
 

@@ -11,6 +11,7 @@ use std::{
 
 use hdrhistogram::Histogram;
 use qlab_statistics::histograms;
+use strum::IntoEnumIterator;
 
 use crate::format::{
     campaign::CAMPAIGNS,
@@ -271,7 +272,7 @@ fn histogram_problems(run: &Run) -> Result<Vec<String>, RunError> {
             cell.freed_ns,
             cell.visible_ns,
         ];
-        for (kind, row) in LatencyKind::ALL.into_iter().zip(rows) {
+        for (kind, row) in LatencyKind::iter().zip(rows) {
             let quantiles = |histogram: Histogram<u64>| {
                 // Runs of format 1 may count every operation as a sample.
                 let counts_operations = row.count == histogram.len();

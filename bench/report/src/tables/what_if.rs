@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use strum::{EnumCount, IntoEnumIterator};
 
 use crate::View;
 use crate::analysis::objective::Objective;
@@ -72,7 +73,7 @@ pub fn gains(view: &View<'_>) -> Vec<WhatIf> {
             let doubled = all.iter().find(|it| it.0 == *system && it.2 == place)?.4;
             Some((resource.name(), if *figure == Figure::P50Ns { value / doubled } else { doubled / value }))
         };
-        let factors = Doubled::ALL.into_iter().filter_map(factor).collect();
+        let factors = Doubled::iter().filter_map(factor).collect();
         WhatIf {
             system: (*system).to_owned(),
             cell: (*cell).clone(),
@@ -94,7 +95,7 @@ pub(crate) fn layout(view: &View<'_>) -> Option<Layout> {
         .column(SYSTEM, |it| word(&it.system))
         .titled("metric", |it| word(it.figure.words()))
         .titled("as it is", |it| number(it.figure.form()(it.value)));
-    let table = Doubled::ALL.into_iter().fold(table, |table, resource| {
+    let table = Doubled::iter().fold(table, |table, resource| {
         table.titled(&resource.name().replace('_', "\n"), |it| {
             number(it.factors.get(resource.name()).map_or(ABSENT.to_owned(), |factor| it.change(*factor)))
         })
@@ -128,7 +129,7 @@ pub(super) fn sentences(view: &View<'_>) -> String {
                 resource.replace('_', " "),
                 it.change(*factor)
             ),
-            None if it.factors.len() < Doubled::ALL.len() => {
+            None if it.factors.len() < Doubled::COUNT => {
                 format!(" Some doubled rows of {name} are no result.")
             }
             None => format!(" No single resource improves the {figure} of {name} by a tenth."),

@@ -9,6 +9,7 @@ use std::{
 use hdrhistogram::Histogram;
 use jiff::Timestamp;
 use proptest::{collection, option, prelude::*, sample};
+use strum::IntoEnumIterator;
 use tempfile::TempDir;
 
 use crate::analysis::ratios::FLOOR;
@@ -195,7 +196,7 @@ pub(crate) fn any_cell() -> impl Strategy<Value = Cell> {
     let names = ("[a-z][a-z0-9-]{0,8}", "[a-z][a-z0-9/=.-]{0,12}", any::<u32>(), any::<bool>());
     let parameters = (
         any::<u32>(),
-        sample::select(Durability::ALL.to_vec()),
+        sample::select(Durability::iter().collect::<Vec<_>>()),
         any::<[u64; 5]>(),
         0..=1000_u32,
         "[a-z:0-9.]{1,9}",
@@ -433,7 +434,7 @@ pub(crate) fn assert_has(text: &str, parts: &[&str]) {
 /// Histograms with the quantiles of the cell, one of each kind.
 pub(crate) fn latencies(cell: &Cell) -> Vec<LatencyRecord> {
     let quantiles = [cell.response_ns, cell.service_ns, cell.lag_ns];
-    let records = LatencyKind::ALL.into_iter().zip(quantiles).map(|(kind, quantiles)| LatencyRecord {
+    let records = LatencyKind::iter().zip(quantiles).map(|(kind, quantiles)| LatencyRecord {
         key: cell.key(),
         class: "put".into(),
         kind,

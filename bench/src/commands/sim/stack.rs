@@ -14,6 +14,7 @@ use qlab_report::Campaign;
 use qlab_report::format::campaign;
 use qlab_report::format::{numbers, utc};
 use serde::Serialize;
+use strum::IntoEnumIterator;
 
 use super::{Report, SimArgs, SimError, keep, prepare_out};
 use crate::common::clock::{Stopwatch, milliseconds};
@@ -245,7 +246,7 @@ fn campaign_as_text(
         format!("{:<18} {:>7} {:>7}  first failing seeds", "law", "checked", "failing"),
     ];
     let mut first = None;
-    for law in Law::ALL {
+    for law in Law::iter() {
         let checked = seeds_with(&checked_mark(law));
         let failing = Vec::from_iter(simulations.iter().filter_map(|simulation| {
             Some((simulation, simulation.violations.iter().find(|violation| violation.law == law)?))
@@ -288,15 +289,12 @@ mod tests {
             seed: 7,
             conditions: vec![String::new(); 3],
             capacity_per_s: Some(1.0),
-            violations: Law::ALL.map(violation).into(),
+            violations: Law::iter().map(violation).collect(),
             ..Simulation::default()
         };
         let text = seed_as_text(System::DEFAULT, &simulation);
         assert!(text.lines().count() < 30, "{text}");
-        assert!(
-            Law::ALL.iter().all(|law| text.contains(&format!("BROKEN {}: one line", law.name()))),
-            "{text}"
-        );
+        assert!(Law::iter().all(|law| text.contains(&format!("BROKEN {}: one line", law.name()))), "{text}");
         assert!(text.contains(&format!("qlab sim {} --stack --seed 7", System::DEFAULT)), "{text}");
     }
 }

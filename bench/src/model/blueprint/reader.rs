@@ -6,6 +6,7 @@ use qlab_input::text::line_at;
 use qlab_input::{count, duration, list, switch};
 use qlab_loadgen::clock::nanoseconds;
 use qlab_probes::calibration::Work;
+use strum::{IntoEnumIterator, VariantNames};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -87,11 +88,8 @@ impl Reader<'_> {
         self.each(
             table.ok_or_else(|| format!("{}: write the costs as a table [costs]", self.place(costs)))?,
             |key, text| {
-                let Some((work, _)) = Work::ALL.into_iter().find(|(_, known)| *known == key) else {
-                    return Err(format!(
-                        "this cost is not known; there are {}",
-                        Work::ALL.map(|(_, key)| key).join(", ")
-                    ));
+                let Some(work) = Work::iter().find(|work| work.key() == key) else {
+                    return Err(format!("this cost is not known; there are {}", Work::VARIANTS.join(", ")));
                 };
                 // Threads that poll would take no time at all.
                 let least =

@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use qlab_kernel::{Batch, Chain, Image, Index, Term, Time};
+use strum::IntoEnumIterator;
 
 use crate::lock::Metronome;
 use crate::lock::lease::TICK_INTERVAL;
@@ -12,7 +13,20 @@ use crate::parked::Parked;
 use crate::{Answers, Kv, Locks, RestoreError, Service};
 
 /// The kind of state machine that is replicated.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    strum::EnumIter,
+    strum::IntoStaticStr,
+    strum::VariantNames,
+)]
+#[strum(serialize_all = "lowercase")]
 pub enum MachineKind {
     /// The [key-value store](crate::kv).
     #[default]
@@ -27,16 +41,10 @@ pub enum MachineKind {
 pub struct UnknownMachine(String);
 
 impl MachineKind {
-    /// Every kind.
-    pub const ALL: [Self; 2] = [Self::Kv, Self::Locks];
-
     /// The name on the command line, in plans and in configurations.
     #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Kv => "kv",
-            Self::Locks => "locks",
-        }
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 }
 
@@ -44,7 +52,7 @@ impl FromStr for MachineKind {
     type Err = UnknownMachine;
 
     fn from_str(text: &str) -> Result<Self, UnknownMachine> {
-        let known = Self::ALL.into_iter().find(|kind| kind.name() == text);
+        let known = Self::iter().find(|kind| kind.name() == text);
         known.ok_or_else(|| UnknownMachine(text.to_owned()))
     }
 }

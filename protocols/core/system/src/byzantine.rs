@@ -36,7 +36,18 @@ impl<P: Protocol> Byzantine<P> for SendsBeforeSync {
 }
 
 /// What a Byzantine replica does in a measured run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    strum::EnumIter,
+    strum::IntoStaticStr,
+    strum::EnumCount,
+    strum::VariantArray,
+)]
+#[strum(serialize_all = "lowercase")]
 pub enum Behaviour {
     /// When it leads, it proposes nothing; its votes are correct.
     Silent,
@@ -52,17 +63,8 @@ pub enum Behaviour {
 }
 
 impl Behaviour {
-    /// Every kind.
-    pub const ALL: [Self; 5] = [Self::Silent, Self::Slow, Self::Equivocating, Self::Censoring, Self::Forging];
-
     /// The name in orders.
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Silent => "silent",
-            Self::Slow => "slow",
-            Self::Equivocating => "equivocating",
-            Self::Censoring => "censoring",
-            Self::Forging => "forging",
-        }
+        self.into()
     }
 }

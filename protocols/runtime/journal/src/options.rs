@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use strum::IntoEnumIterator;
+
 use crate::JournalError;
 use crate::frame::{BLOCK_BYTES, Identity};
 use crate::group::GROUP_BYTES_MAX;
@@ -13,7 +15,8 @@ pub const SEGMENT_BYTES_DEFAULT: u64 = 64 << 20;
 const SEGMENT_BYTES_MAX: u64 = 1 << 30;
 
 /// What the journal does with a record before it acknowledges it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::EnumIter, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum Durability {
     /// Written and synced: survives a power failure.
     #[default]
@@ -25,14 +28,8 @@ pub enum Durability {
 }
 
 impl Durability {
-    const ALL: [Self; 3] = [Self::Fdatasync, Self::Buffered, Self::Memory];
-
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Fdatasync => "fdatasync",
-            Self::Buffered => "buffered",
-            Self::Memory => "memory",
-        }
+    fn name(self) -> &'static str {
+        self.into()
     }
 }
 
@@ -51,10 +48,7 @@ impl FromStr for Durability {
     type Err = UnknownDurability;
 
     fn from_str(name: &str) -> Result<Self, Self::Err> {
-        Self::ALL
-            .into_iter()
-            .find(|mode| mode.name() == name)
-            .ok_or_else(|| UnknownDurability(name.to_owned()))
+        Self::iter().find(|mode| mode.name() == name).ok_or_else(|| UnknownDurability(name.to_owned()))
     }
 }
 
@@ -100,7 +94,7 @@ mod tests {
 
     #[test]
     fn durabilities_are_parsed_from_their_names_and_unknown_names_are_refused() {
-        for mode in Durability::ALL {
+        for mode in Durability::iter() {
             assert_eq!(mode.to_string().parse(), Ok(mode));
         }
         assert!("fsync".parse::<Durability>().is_err());

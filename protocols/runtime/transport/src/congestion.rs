@@ -24,7 +24,20 @@ const PERIOD_ROUND_TRIPS: u32 = 4;
 const FULL_SHARE_MIN: f64 = 2.0 / 3.0;
 
 /// One of quinn's congestion controllers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    Serialize,
+    Deserialize,
+    strum::EnumIter,
+    strum::IntoStaticStr,
+    strum::VariantNames,
+)]
+#[strum(serialize_all = "lowercase")]
 pub enum Congestion {
     /// RFC 9002. It halves its window after a loss.
     #[default]
@@ -36,17 +49,10 @@ pub enum Congestion {
 }
 
 impl Congestion {
-    /// The default comes first.
-    pub const ALL: [Self; 3] = [Self::NewReno, Self::Cubic, Self::Bbr];
-
     /// Its name in flags, plans and results.
     #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::NewReno => "newreno",
-            Self::Cubic => "cubic",
-            Self::Bbr => "bbr",
-        }
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 }
 
@@ -222,16 +228,17 @@ mod tests {
 
     #[test]
     fn each_name_has_its_controller_with_the_initial_window() {
-        let [new_reno, cubic, bbr] = Congestion::ALL.map(|congestion| {
-            let factory = Arc::new(Factory {
-                congestion,
-                initial_window_bytes: 1 << 20,
-                meter: CongestionMeter::default(),
+        let [new_reno, cubic, bbr] =
+            [Congestion::NewReno, Congestion::Cubic, Congestion::Bbr].map(|congestion| {
+                let factory = Arc::new(Factory {
+                    congestion,
+                    initial_window_bytes: 1 << 20,
+                    meter: CongestionMeter::default(),
+                });
+                let controller = factory.build(clock(), 1200);
+                assert_eq!(controller.window(), 1 << 20);
+                controller.into_any()
             });
-            let controller = factory.build(clock(), 1200);
-            assert_eq!(controller.window(), 1 << 20);
-            controller.into_any()
-        });
         assert!(new_reno.is::<NewReno>() && cubic.is::<Cubic>() && bbr.is::<Bbr>());
     }
 

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use strum::IntoEnumIterator;
+
 /// How the history files of a system name their fields and errors. The default is the standard format.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -18,8 +20,9 @@ pub struct Dialect {
 }
 
 /// A field of an event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter, strum::IntoStaticStr, strum::EnumCount)]
 #[non_exhaustive]
+#[strum(serialize_all = "lowercase")]
 pub enum Field {
     /// The client.
     Process,
@@ -38,24 +41,13 @@ pub enum Field {
 }
 
 impl Field {
-    pub(crate) const ALL: [Field; 7] =
-        [Field::Process, Field::Type, Field::F, Field::Key, Field::Value, Field::Time, Field::Error];
-
     /// The standard name in history files.
     pub fn name(self) -> &'static str {
-        match self {
-            Field::Process => "process",
-            Field::Type => "type",
-            Field::F => "f",
-            Field::Key => "key",
-            Field::Value => "value",
-            Field::Time => "time",
-            Field::Error => "error",
-        }
+        self.into()
     }
 
     pub(crate) fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|field| field.name() == name)
+        Self::iter().find(|field| field.name() == name)
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use strum::EnumCount;
+
 use crate::dialect::{Dialect, Field};
 use crate::forms::{self, Forms, untagged};
 use crate::operation::Function;
@@ -19,7 +21,7 @@ const NAMED_FIELDS_MAX: usize = 8;
 /// The fields of an event, not yet parsed.
 #[derive(Default)]
 pub(crate) struct Event<'a> {
-    known: [Option<Content<'a>>; Field::ALL.len()],
+    known: [Option<Content<'a>>; Field::COUNT],
     /// The names and forms of unknown fields that are not `null`.
     unknown: Vec<(Cow<'a, str>, &'a [u8])>,
 }

@@ -1,12 +1,14 @@
 //! The supported objects, and the reduction of some of them to others.
 
-use std::fmt;
 use std::str::FromStr;
+
+use strum::IntoEnumIterator;
 
 use crate::operation::{ABSENT, Function, Operation, Outcome};
 
 /// The kind of object of each key. All objects start absent, unless [an initial value](crate::Options::initial) is given.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display, strum::EnumIter)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Model {
     /// A key of a key-value store: get, put, delete, cas, and append to the value's text.
     Kv,
@@ -23,17 +25,6 @@ pub enum Model {
     /// A register that accepts one value: get, and put, which fails if a value was written before.
     WriteOnce,
 }
-
-/// Every model, with its name on the command line.
-const NAMES: [(Model, &str); 7] = [
-    (Model::Kv, "kv"),
-    (Model::Register, "register"),
-    (Model::CasRegister, "cas-register"),
-    (Model::Append, "append"),
-    (Model::Set, "set"),
-    (Model::Mutex, "mutex"),
-    (Model::WriteOnce, "write-once"),
-];
 
 /// No model has this name.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -101,19 +92,11 @@ impl Model {
     }
 }
 
-impl fmt::Display for Model {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (_, name) = NAMES.iter().find(|(model, _)| model == self).expect("every model has a name");
-        f.pad(name)
-    }
-}
-
 impl FromStr for Model {
     type Err = UnknownModel;
 
     fn from_str(text: &str) -> Result<Self, UnknownModel> {
-        let named = qlab_input::name(text, &NAMES, |(_, name)| *name);
-        named.map(|(model, _)| *model).ok_or_else(|| UnknownModel(text.to_owned()))
+        qlab_input::name(text, Self::iter(), Self::to_string).ok_or_else(|| UnknownModel(text.to_owned()))
     }
 }
 
@@ -123,7 +106,8 @@ mod tests {
 
     #[test]
     fn every_model_is_parsed_from_its_name() {
-        for (model, name) in NAMES {
+        let names = ["kv", "register", "cas-register", "append", "set", "mutex", "write-once"];
+        for (model, name) in Model::iter().zip(names) {
             assert_eq!(model.to_string(), name);
             assert_eq!(name.parse(), Ok(model));
         }

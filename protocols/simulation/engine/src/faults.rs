@@ -4,10 +4,25 @@ use std::fmt;
 use std::str::FromStr;
 
 use rand::{Rng, RngExt};
+use strum::{EnumCount, IntoEnumIterator, VariantNames};
 
 /// A kind of fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    strum::EnumIter,
+    strum::IntoStaticStr,
+    strum::EnumCount,
+    strum::VariantNames,
+)]
 #[repr(u8)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Fault {
     /// Up to 30 % of the messages are lost.
     Loss,
@@ -60,63 +75,10 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Every kind.
-    pub const ALL: [Self; 24] = [
-        Self::Loss,
-        Self::Duplicate,
-        Self::Replay,
-        Self::Reorder,
-        Self::Delay,
-        Self::Partition,
-        Self::OneWay,
-        Self::Partial,
-        Self::Kill,
-        Self::PowerLoss,
-        Self::Blackout,
-        Self::Pause,
-        Self::SlowNode,
-        Self::DiskStall,
-        Self::DiskFull,
-        Self::SyncError,
-        Self::ReadError,
-        Self::BitFlip,
-        Self::Wipe,
-        Self::ClockDrift,
-        Self::ClockJump,
-        Self::ClockStrobe,
-        Self::Transfer,
-        Self::Reconfigure,
-    ];
-
     /// Its name on the command line and in reports.
     #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Loss => "loss",
-            Self::Duplicate => "duplicate",
-            Self::Replay => "replay",
-            Self::Reorder => "reorder",
-            Self::Delay => "delay",
-            Self::Partition => "partition",
-            Self::OneWay => "one-way",
-            Self::Partial => "partial",
-            Self::Kill => "kill",
-            Self::PowerLoss => "power-loss",
-            Self::Blackout => "blackout",
-            Self::Pause => "pause",
-            Self::SlowNode => "slow-node",
-            Self::DiskStall => "disk-stall",
-            Self::DiskFull => "disk-full",
-            Self::SyncError => "sync-error",
-            Self::ReadError => "read-error",
-            Self::BitFlip => "bit-flip",
-            Self::Wipe => "wipe",
-            Self::ClockDrift => "clock-drift",
-            Self::ClockJump => "clock-jump",
-            Self::ClockStrobe => "clock-strobe",
-            Self::Transfer => "transfer",
-            Self::Reconfigure => "reconfigure",
-        }
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 
     /// Whether it happens at scheduled moments. The others are properties of the whole fault phase.
@@ -160,7 +122,7 @@ impl FaultSet {
 
     /// The kinds in the set.
     pub fn iter(self) -> impl Iterator<Item = Fault> {
-        Fault::ALL.into_iter().filter(move |fault| self.contains(*fault))
+        Fault::iter().filter(move |fault| self.contains(*fault))
     }
 }
 
@@ -187,7 +149,7 @@ impl Choice {
         match self {
             Self::Swarm => {
                 let is_drawn = |fault: &Fault| *fault != Fault::Reconfigure && chance.random_bool(0.3);
-                Fault::ALL.into_iter().filter(is_drawn).collect()
+                Fault::iter().filter(is_drawn).collect()
             }
             Self::Only(faults) => faults,
         }
@@ -200,7 +162,7 @@ impl Choice {
 pub struct UnknownFault(String);
 
 fn names() -> String {
-    Fault::ALL.map(Fault::name).join(", ")
+    Fault::VARIANTS.join(", ")
 }
 
 impl FromStr for Choice {
@@ -216,13 +178,13 @@ impl FromStr for Choice {
 }
 
 fn fault(name: &str) -> Result<Fault, UnknownFault> {
-    let known = qlab_input::name(name, Fault::ALL, |fault| fault.name());
+    let known = qlab_input::name(name, Fault::iter(), |fault| fault.name());
     known.ok_or_else(|| UnknownFault(name.trim().to_owned()))
 }
 
 /// How often each kind took effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Tally([u64; Fault::ALL.len()]);
+pub struct Tally([u64; Fault::COUNT]);
 
 impl Tally {
     /// Counts one occurrence.
@@ -237,7 +199,7 @@ impl Tally {
 
     /// Every kind with its count.
     pub fn iter(&self) -> impl Iterator<Item = (Fault, u64)> {
-        Fault::ALL.into_iter().zip(self.0)
+        Fault::iter().zip(self.0)
     }
 }
 
@@ -247,7 +209,7 @@ mod tests {
 
     #[test]
     fn fault_names_are_parsed_and_errors_for_unknown_names_list_all_faults() {
-        for fault in Fault::ALL {
+        for fault in Fault::iter() {
             let only = Choice::Only(FaultSet::default().with(fault));
             assert_eq!(fault.name().parse(), Ok(only));
         }
@@ -255,12 +217,5 @@ mod tests {
         assert_eq!("loss, kill".parse(), Ok(Choice::Only([Fault::Loss, Fault::Kill].into_iter().collect())));
         let message = "los".parse::<Choice>().unwrap_err().to_string();
         assert!(message.contains("\"los\"") && message.contains("blackout"), "{message}");
-    }
-
-    #[test]
-    fn all_lists_the_kinds_in_the_order_of_their_numbers() {
-        for (place, fault) in Fault::ALL.into_iter().enumerate() {
-            assert_eq!(fault as usize, place);
-        }
     }
 }

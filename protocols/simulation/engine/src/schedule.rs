@@ -8,6 +8,7 @@ use qlab_kernel::Time;
 use qlab_kernel::limits::SESSIONS_MAX;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg32;
+use strum::IntoEnumIterator;
 
 use crate::connection::KnownPaths;
 use crate::draw::{below, pick};
@@ -253,10 +254,7 @@ impl Conditions {
             sync_max: Duration::from_micros([1, 200, 5_000][chance.random_range(0..3)]),
             think_max: Duration::from_millis([1, 10, 100][chance.random_range(0..3)]),
         };
-        Fault::ALL
-            .into_iter()
-            .filter(|fault| !faults.contains(*fault))
-            .for_each(|fault| conditions.remove(fault));
+        Fault::iter().filter(|fault| !faults.contains(*fault)).for_each(|fault| conditions.remove(fault));
         conditions
     }
 
@@ -275,7 +273,7 @@ impl Conditions {
     /// The same latencies without any faults.
     pub(crate) fn without_faults(&self) -> Self {
         let mut calm = self.clone();
-        Fault::ALL.into_iter().for_each(|fault| calm.remove(fault));
+        Fault::iter().for_each(|fault| calm.remove(fault));
         calm
     }
 }
@@ -334,14 +332,14 @@ mod tests {
             schedule.injections.iter().for_each(|injection| seen = seen.with(injection.fault));
             assert!(schedule.injections.is_sorted_by_key(|injection| injection.at));
         }
-        assert!(Fault::ALL.into_iter().filter(|fault| fault.is_injected()).all(|fault| seen.contains(fault)));
+        assert!(Fault::iter().filter(|fault| fault.is_injected()).all(|fault| seen.contains(fault)));
     }
 
     #[test]
     fn schedules_contain_only_the_chosen_faults_and_none_that_was_removed() {
         let calm = of(3, Choice::Only(FaultSet::default()));
         assert!(calm.injections.is_empty() && calm.conditions.loss_percent == 0 && !calm.conditions.reorder);
-        let all_faults = of(3, Choice::Only(Fault::ALL.into_iter().collect()));
+        let all_faults = of(3, Choice::Only(Fault::iter().collect()));
         let reduced = all_faults.without(Fault::Kill).without(Fault::Loss);
         assert!(all_faults.conditions.loss_percent > 0 && reduced.conditions.loss_percent == 0);
         assert!(reduced.injections.iter().all(|injection| injection.fault != Fault::Kill));

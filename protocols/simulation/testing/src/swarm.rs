@@ -6,6 +6,7 @@ use qlab_engine::campaign::schedule_of_any_size;
 use qlab_engine::faults::FaultSet;
 use qlab_engine::{Choice, Fault, Schedule, Setup, Subject, Summary, attempt, campaign};
 use qlab_machines::MachineKind;
+use strum::IntoEnumIterator;
 
 /// Events in the worlds of all systems whose replicas keep their state in a journal.
 const JOURNAL_EVENTS: &[&str] = &[
@@ -105,7 +106,7 @@ pub fn check_without_faults<S: Subject>() {
     let world = |seed| attempt::<S>(&schedule::<S>(seed, no_faults), &Setup::default());
     let summary = campaign(0..20, &world, &|_| ());
     assert!(summary.failures.is_empty(), "{:#?}", summary.failures);
-    assert!(Fault::ALL.into_iter().zip(summary.tally.iter()).all(|(_, (_, times))| times == 0));
+    assert!(Fault::iter().zip(summary.tally.iter()).all(|(_, (_, times))| times == 0));
     assert_eq!(summary.marks.count("deposed"), 0, "a leader stepped down without a fault");
 }
 

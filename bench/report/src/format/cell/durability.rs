@@ -6,8 +6,23 @@ use serde::{Deserialize, Serialize};
 pub(super) const UNKNOWN: &str = "unknown";
 
 /// What a write survives once it is acknowledged.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    strum::EnumIter,
+    strum::IntoStaticStr,
+    strum::VariantNames,
+)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
 pub enum Durability {
     /// Loss of power: the write is on stable storage.
     #[default]
@@ -19,16 +34,9 @@ pub enum Durability {
 }
 
 impl Durability {
-    /// All classes, strongest first.
-    pub const ALL: [Self; 3] = [Self::Fdatasync, Self::Buffered, Self::Memory];
-
     /// The name used in plans and tables.
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Fdatasync => "fdatasync",
-            Self::Buffered => "buffered",
-            Self::Memory => "memory",
-        }
+        self.into()
     }
 }
 

@@ -10,6 +10,7 @@ use qlab_machines::lock::lease::TICK_INTERVAL;
 use qlab_machines::lock::{self, Command, LockId, Mode, OwnerId, Token};
 use qlab_machines::parked::{PARKED_MAX, PARKED_TIME_MAX};
 use qlab_machines::{Application, MachineKind};
+use strum::IntoEnumIterator;
 
 const LOCK: LockId = LockId(7);
 const FIRST: OwnerId = OwnerId(1);
@@ -210,7 +211,7 @@ fn another_replica_restores_a_snapshot_with_its_service_time() {
 
 #[test]
 fn state_machines_are_parsed_from_their_names_and_unknown_names_are_refused() {
-    for kind in MachineKind::ALL {
+    for kind in MachineKind::iter() {
         assert_eq!(kind.to_string().parse(), Ok(kind));
     }
     let refused = "lock".parse::<MachineKind>().unwrap_err().to_string();
