@@ -168,14 +168,15 @@ fn faults() -> String {
     table(&["fault", "effect"], Kind::effects().into_iter().map(|it| [code(it.names), it.meaning.to_owned()]))
 }
 
-/// Headings with one meaning share a row.
+/// The headings that the table of metrics lacks. Those with one meaning share a row.
 fn headings() -> String {
     let mut rows: Vec<(Vec<String>, &str)> = Vec::new();
-    for metric in metrics::all()
-        .copied()
-        .chain(Quantity::listed().map(|it| it.metric()))
-        .filter(|metric| !metric.heading.is_empty())
-    {
+    let listed: Vec<_> = Quantity::listed().map(|it| it.metric()).collect();
+    for metric in metrics::all() {
+        let is_listed = listed.iter().any(|it| (it.heading, it.meaning) == (metric.heading, metric.meaning));
+        if metric.heading.is_empty() || is_listed {
+            continue;
+        }
         let heading = on_one_line(metric.heading);
         match rows.iter_mut().find(|(_, meaning)| *meaning == metric.meaning) {
             Some((headings, _)) if headings.contains(&heading) => {}
@@ -191,10 +192,11 @@ fn headings() -> String {
 
 fn figures() -> String {
     let row = |it: Quantity| {
-        let (name, better) = (it.typed(), format!("{:?}", it.better()).to_lowercase());
+        let (name, better) = (it.typed(), it.better().to_string());
         [
             code([name]),
             code([it.id()]),
+            code(Some(on_one_line(it.metric().heading)).filter(|heading| !heading.is_empty())),
             it.unit().name().into(),
             better,
             it.statistic().into(),
@@ -202,7 +204,10 @@ fn figures() -> String {
             it.metric().meaning.into(),
         ]
     };
-    table(&["name", "id", "unit", "better", "rounds", "rule", "meaning"], Quantity::listed().map(row))
+    table(
+        &["name", "id", "heading", "unit", "better", "rounds", "rule", "meaning"],
+        Quantity::listed().map(row),
+    )
 }
 
 fn counters() -> String {

@@ -32,7 +32,8 @@ pub(super) struct Definition {
 }
 
 /// Which values of a figure are the better ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
+#[strum(serialize_all = "lowercase")]
 #[expect(missing_docs, reason = "the names say it")]
 pub enum Better {
     Less,
