@@ -197,7 +197,8 @@ impl Peer {
         view.memberships.latest().learners.contains(self.node)
     }
 
-    /// Sends the next chunks of the snapshot to this follower. They are not paced while clients wait for a handover.
+    /// Sends the next chunks of the snapshot to this follower. They are not paced while clients wait for a handover, nor
+    /// for a learner, which has a limit of its own.
     pub(crate) fn send_snapshot(&mut self, view: &View<'_>, is_paced: bool, effects: &mut Effects<Raft>) {
         let is_learner = self.is_learner(view);
         let Phase::Snapshot(sending) = &mut self.phase else { return };
@@ -208,7 +209,7 @@ impl Peer {
         let Some(Sending { sender, began }) = sending else { return };
         let limits = BatchLimits {
             chunk_bytes: view.config.snapshot_chunk_bytes,
-            is_paced,
+            is_paced: is_paced && !is_learner,
             offset_limit: is_learner.then(|| view.bytes_for_learner(*began)),
         };
         for chunk in sender.next_batch(view.now, limits) {
