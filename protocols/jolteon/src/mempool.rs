@@ -10,7 +10,7 @@
 //!   authenticate a proposal, it makes all replicas *wary* for a while. They then vouch at once, and propose only confirmed requests. For
 //!   these, f + 1 correct replicas have vouched to all, so all correct replicas vote. Later vouches displace earlier ones at all replicas
 //!   alike, so a wary leader counts only those in the newer half of each table. Its peers still have them when they vote, unless a correct replica
-//!   vouches for 32,768 requests meanwhile. The oldest requests of each client get new vouches in each interval.
+//!   vouches for 32,768 requests meanwhile. The oldest requests of each client get new vouches in each interval, which must have fewer than that too.
 //! - **Ticks of the lock service** have no client. Each replica makes the same tick when its own clock allows it, and vouches at once. A
 //!   leader proposes it when it is confirmed. So a Byzantine leader cannot shorten a lease.
 //!

@@ -7,6 +7,7 @@ use qlab_kernel::{Outcome, SessionId};
 use crate::SharedTable;
 
 pub(crate) const REPLAY: &str = "sessions: a replay reopens a session after further evictions";
+pub(crate) const UNKNOWN_SESSION: &str = "sessions: a request of an unknown session opens that session";
 pub(crate) const NEWEST_REPLY: &str = "sessions: an old request receives the reply of the newest request";
 pub(crate) const NO_SESSIONS_IN_SNAPSHOT: &str = "sessions: a snapshot does not contain the sessions";
 

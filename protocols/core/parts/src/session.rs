@@ -215,9 +215,7 @@ impl Sessions {
     /// Forgets the answers below `settled` and returns the session, for [`OpenSession::once`]; `None` if the session is unknown
     /// or was forgotten.
     pub fn enter(&mut self, id: SessionId, settled: Sequence) -> Option<OpenSession<'_>> {
-        mutant!("sessions: a request of an unknown session opens that session", {
-            _ = self.open(id, id.counted_generation())
-        });
+        mutant!(UNKNOWN_SESSION, { _ = self.open(id, id.counted_generation()) });
         let OpenSession { session, visit } = self.visit(id)?;
         while session.settled < settled {
             // No request after the last answer has arrived, so there is nothing left to forget: continue at `settled`.

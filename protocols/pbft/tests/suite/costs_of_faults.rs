@@ -126,6 +126,7 @@ fn repeated_votes_use_up_the_budget_of_their_sender_alone() {
         world.receive(2, 3, vote.clone());
     }
     world.receive(2, 1, new_view);
+    while world.members[2].sync() {}
     assert_eq!(answered_statuses(&mut world, 3), 0);
     assert_ne!(answered_statuses(&mut world, 0), 0);
 }
