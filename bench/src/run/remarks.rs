@@ -219,8 +219,7 @@ mod tests {
     #[test]
     fn a_full_congestion_window_has_a_remark_that_names_the_controller() {
         let said = |share, congestion| {
-            let mut cell = Cell::default();
-            cell.congested_share = Some(share);
+            let cell = Cell { congested_share: Some(share), ..Cell::default() };
             of_row(&cell, Duration::ZERO, Tuning { congestion, ..Tuning::default() }).join("\n")
         };
         let cubic = said(0.8, Congestion::Cubic);

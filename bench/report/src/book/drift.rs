@@ -20,7 +20,7 @@ pub(super) fn layout(view: &View<'_>, slices: &[Slice], memory: &[MemoryReading]
     let of_slices = |row: &Row<'_>, of: fn(&Slice) -> Option<f64>, form: fn(f64) -> String| {
         entry(ends(row.first, slices).map(|part| Spread::of(part.into_iter().filter_map(of))), form)
     };
-    let table = Table::of(&all)
+    let table = Table::of(all)
         .column(CELL, |it| word(&it.first.cell))
         .column(SYSTEM, |it| it.marked(word(format!("`{}`", it.first.system))))
         .titled("slice's throughput/s", |it| of_slices(it, |it| Some(it.throughput_per_s()), count))

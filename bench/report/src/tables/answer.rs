@@ -120,10 +120,8 @@ fn of_sites(view: &View<'_>) -> Option<String> {
 /// Of the load with the most rows. Among those, a closed loop comes first, and then the highest throughput.
 fn of_loads(view: &View<'_>) -> Option<String> {
     let mut by_load: BTreeMap<&str, Vec<Row<'_>>> = BTreeMap::new();
-    for row in
-        view.rows().iter().cloned().filter(|row| row.first.is_service() && row.validity != Validity::Invalid)
-    {
-        by_load.entry(&row.first.load).or_default().push(row);
+    for row in view.rows().iter().filter(|row| row.first.is_service() && row.validity != Validity::Invalid) {
+        by_load.entry(&row.first.load).or_default().push(row.clone());
     }
     let median = |spread: Option<Spread>| spread.map(|spread| spread.median);
     let (load, mut rows) = by_load.into_iter().max_by_key(|(_, rows)| {

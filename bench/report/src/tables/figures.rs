@@ -27,7 +27,7 @@ impl Layout {
 pub(crate) fn all(view: &View<'_>, extent: Extent) -> MetricTable {
     let lines = view.rows();
     let replicas = |count: u32| number(if count == 0 { "unknown".to_owned() } else { count.to_string() });
-    let table = names(&lines)
+    let table = names(lines)
         .column(REPLICAS, |it| replicas(it.first.replicas))
         .column(DURABILITY, |it| word(it.first.durability_name()))
         .column(LOAD, |it| word(&it.first.load))
@@ -41,7 +41,7 @@ pub(crate) fn all(view: &View<'_>, extent: Extent) -> MetricTable {
         .figures(view.columns(Section::Main), figure)
         .column(EXPECTED_VERDICT, |it| word(it.first.expected.map_or("", Verdict::name)))
         .if_known();
-    finished(table, &lines, extent)
+    finished(table, lines, extent)
 }
 
 /// The freshness of reads, for the systems whose reads may be stale.

@@ -22,7 +22,7 @@ pub(crate) fn layout(view: &View<'_>, histograms: &Latencies) -> Option<Layout> 
         return Some(figures::all(&view.only(|cell| Objective::of(cell).is_none()), Extent::Brief).layout);
     }
     let has_cells = rounds().any(|cell| cell.place.cell != first.place.cell);
-    let mut table = Table::of(&all).column(CELL, |it| word(&it.first.place.cell)).only_if(has_cells);
+    let mut table = Table::of(all).column(CELL, |it| word(&it.first.place.cell)).only_if(has_cells);
     for key in varied(rounds()).iter().filter(|key| *key != LOAD.id) {
         table = table.titled(key, |it| word(it.first.place.varied.get(key).map_or("", |it| it)));
     }

@@ -48,7 +48,7 @@ fn examine(view: &View<'_>) -> Option<(Layout, String)> {
         .filter(|row| load(row) <= limit_per_s)
         .max_by(|a, b| load(a).total_cmp(&load(b)))
         .or(rows.first())?;
-    let table = Table::of(&rows)
+    let table = Table::of(rows)
         .column(CELL, |it| it.marked(word(&it.first.cell)))
         .column(OPERATIONS, |it| it.bare(OPERATIONS))
         .figures(view.columns(Section::Server), |it, figure| bare(figure, &it.cells));

@@ -140,8 +140,7 @@ fn an_outage_that_was_cut_off_keeps_no_upper_bound() {
 fn a_bound_holds_for_every_site_unless_it_names_one() {
     let site =
         |(site, ms): (&str, u64)| AtSite { site: site.into(), mean_ns: Some(ms * MS), ..AtSite::default() };
-    let mut row = Cell::default();
-    row.by_site = [("oslo", 5), ("lima", 90)].map(site).into();
+    let row = Cell { by_site: [("oslo", 5), ("lima", 90)].map(site).into(), ..Cell::default() };
     let misses = |slo| misses(slo, &recorded(9, 0, |_| ()), &row);
     assert_eq!(misses("site-mean.oslo=5ms,site_mean_ns.lima=90ms,site-mean=90ms"), "");
     assert_eq!(misses("site-mean=5ms"), "site-mean=5ms is missed: it is 90 ms");
