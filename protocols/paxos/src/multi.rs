@@ -252,6 +252,7 @@ impl MultiPaxos {
 
     /// The last slot that holds a value; `base` if none does.
     #[must_use]
+    #[cfg(feature = "simulation")]
     pub(crate) fn last_slot(&self) -> Index {
         self.slots.last()
     }

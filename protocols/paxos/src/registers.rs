@@ -163,6 +163,7 @@ impl<V: Stored> Registers<V> {
     }
 
     /// Number of registers whose value is known to be chosen.
+    #[cfg(feature = "simulation")]
     pub(crate) const fn decided(&self) -> usize {
         self.decided
     }

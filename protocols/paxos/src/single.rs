@@ -178,6 +178,7 @@ impl Protocol for Paxos {
 impl Paxos {
     /// Number of registers whose chosen value this replica knows.
     #[must_use]
+    #[cfg(feature = "simulation")]
     pub(crate) fn decided_count(&self) -> usize {
         self.instances.registers.decided()
     }

@@ -150,6 +150,7 @@ impl Byzantine<Pbft> for Alternating {
 }
 
 /// Looks up a behaviour by its name in a scenario.
+#[cfg(feature = "simulation")]
 pub(crate) fn behaviour_by_name(name: &str, forger: Forger) -> Option<Behaviour> {
     Some(match name {
         "equivocates" => Box::new(Equivocating::new(forger)),

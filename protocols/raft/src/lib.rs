@@ -310,6 +310,7 @@ impl Raft {
 
     /// The term of the entry at `index`; `None` if the entry is not in memory.
     #[must_use]
+    #[cfg(feature = "simulation")]
     pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
         self.log.term_at(index)
     }

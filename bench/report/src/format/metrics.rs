@@ -2,7 +2,7 @@
 //!
 //! `cells.csv` has the stored metrics in the order of this table, so a new one goes to the end and raises
 //! [`FORMAT`](crate::format::manifest::FORMAT). Tables name their metrics, and take headings and the form of numbers from here. The counters that
-//! a protocol declares need no entry: see [`counters`](crate::tables::counters).
+//! a protocol declares need no entry: see `counters`.
 
 mod metric;
 

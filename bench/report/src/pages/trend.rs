@@ -1,4 +1,4 @@
-//! The [courses](crate::analysis::trend) of a plan's figures over the commits that stored its runs: in words, as JSON and as a page.
+//! The courses of a plan's figures over the commits that stored its runs: in words, as JSON and as a page.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
