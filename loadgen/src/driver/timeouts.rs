@@ -219,8 +219,12 @@ impl Driver {
         let progress = &self.by_group[self.groups.of_number(link)].progress;
         let doublings = progress.timeouts.saturating_sub(1).min(DOUBLINGS_MAX);
         let timeout_ns = nanoseconds(self.config.timeout);
-        let queue_ns = 2 * progress.queued_until_ns.saturating_sub(now_ns);
-        let patience_ns = timeout_ns.saturating_mul(1 << doublings).saturating_add(queue_ns);
+        let mut latency_ns = progress.queued_until_ns.saturating_sub(now_ns);
+        if self.has_bound_sessions {
+            // A move loses the outcomes of writes, so the client would never learn that they only take long.
+            latency_ns = latency_ns.max(self.round_trip_ns.unwrap_or(0));
+        }
+        let patience_ns = timeout_ns.saturating_mul(1 << doublings).saturating_add(2 * latency_ns);
         patience_ns.min(self.patience_max_ns()).max(timeout_ns)
     }
 

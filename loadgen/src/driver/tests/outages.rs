@@ -163,6 +163,20 @@ fn only_a_bound_session_without_unanswered_writes_is_renewed_on_a_new_connection
 }
 
 #[test]
+fn a_bound_session_waits_longer_where_even_the_fastest_write_is_slow() {
+    for (is_bound, fastest_ms, has_moved) in
+        [(true, TIMEOUT_MS * 4 / 5, false), (true, 0, true), (false, TIMEOUT_MS * 4 / 5, true)]
+    {
+        let mut outage = Outage::loaded("closed:1", 1, false);
+        outage.world.driver.expect_bound_sessions(is_bound);
+        outage.pass(fastest_ms, STALLED);
+        outage.pass(10, QUICK);
+        outage.pass(2 * TIMEOUT_MS, STALLED);
+        assert_eq!(outage.moved_links() > 0, has_moved, "{is_bound}, {fastest_ms} ms");
+    }
+}
+
+#[test]
 fn complaints_about_one_lane_do_not_hide_a_censored_command_of_another() {
     let config = DriverConfig { pack: 1, ..config(1, 2, 4096) };
     let mut driver = driver("closed:9", "0", config);
