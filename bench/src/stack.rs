@@ -30,12 +30,12 @@ use std::time::Duration;
 
 use qlab_os::model::Digest;
 
-use self::capacity::{Capacity, Search};
+use self::capacity::{Basis, Capacity, Search};
 use self::conditions::Conditions;
 #[cfg(test)]
 pub(crate) use self::explanation::DETAIL_LINES_MAX;
 pub(crate) use self::laws::Law;
-use self::laws::{Basis, Broken, Check};
+use self::laws::{Broken, Check};
 use self::runs::{Offer, Run, Runner};
 use crate::common::interrupt::Interrupt;
 use crate::plan::System;

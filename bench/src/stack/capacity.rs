@@ -10,7 +10,6 @@ use qlab_loadgen::clock::nanoseconds;
 use qlab_os::model::census::Sample;
 
 use super::conditions::Conditions;
-use super::laws::Basis;
 use super::runs::{Load, Offer};
 
 /// The first loop has so many requests, or fewer if their values would exceed these bytes.
@@ -23,6 +22,8 @@ const GAIN_MIN: f64 = 1.5;
 /// The shortest loop, and its length in latencies of the loop before.
 const LENGTH_MIN: Duration = Duration::from_millis(400);
 const LATENCIES: f64 = 3.0;
+/// Fewer operations may lack the writes of their mix, and so show neither its throughput nor its bytes.
+pub(super) const MIX_OPERATIONS_MIN: u64 = 50;
 /// A loop has no more requests than the one before answered in this share of the clients' timeout. So it
 /// causes no timeout even if it gains nothing.
 const TIMEOUT_SHARE: f64 = 0.5;
@@ -47,22 +48,36 @@ pub(super) struct Capacity {
     pub(super) unqueued_operations: u64,
 }
 
+/// What the bounds of a run follow from.
+pub(super) struct Basis<'a> {
+    pub(super) conditions: &'a Conditions,
+    /// During the search, the best result so far.
+    pub(super) capacity: Capacity,
+}
+
 pub(super) struct Search<'a> {
     conditions: &'a Conditions,
     best: Capacity,
     /// The next loop; `None` when the search is over.
     next: Option<(u32, Duration)>,
+    /// Whether that loop replaces one with too few operations.
+    is_lengthened: bool,
 }
 
 impl<'a> Search<'a> {
     pub(super) fn new(conditions: &'a Conditions) -> Self {
         let length = LENGTH_MIN.max(conditions.round_trip().mul_f64(2.0 * LATENCIES));
         let outstanding = (FIRST_BYTES / conditions.point.values.largest()).clamp(1, FIRST_OUTSTANDING);
-        Self { conditions, best: Capacity::default(), next: Some((outstanding, length)) }
+        Self {
+            conditions,
+            best: Capacity::default(),
+            next: Some((outstanding, length)),
+            is_lengthened: false,
+        }
     }
 
     pub(super) const fn ended(conditions: &'a Conditions, best: Capacity) -> Self {
-        Self { conditions, best, next: None }
+        Self { conditions, best, next: None, is_lengthened: false }
     }
 
     pub(super) fn next_offer(&self) -> Option<Offer> {
@@ -74,6 +89,14 @@ impl<'a> Search<'a> {
         let Some((outstanding, _)) = self.next.take() else { return };
         let (per_s, before_per_s) =
             (throughput_per_s(self.conditions, load, Duration::ZERO), self.best.per_s);
+        let was_lengthened = std::mem::take(&mut self.is_lengthened);
+        if per_s > before_per_s && load.end().census.answers < MIX_OPERATIONS_MIN && !was_lengthened {
+            let length = Duration::from_millis((1000.0 * MIX_OPERATIONS_MIN as f64 / per_s).ceil() as u64);
+            if length > load.length {
+                (self.next, self.is_lengthened) = (Some((outstanding, length)), true);
+                return;
+            }
+        }
         if self.best.outstanding == 0 {
             self.best.unqueued_bytes = bytes_per_operation(load);
             self.best.unqueued_operations = load.end().census.answers;

@@ -19,7 +19,7 @@ use std::time::Duration;
 use qlab_report::Verdict;
 
 use self::recovery::Timetable;
-use super::capacity::Capacity;
+use super::capacity::Basis;
 use super::conditions::Conditions;
 use super::experiment::{Experiment, Faults};
 use super::observer::Stage;
@@ -62,13 +62,6 @@ pub(super) struct Check {
     /// The part of the run that shows a violation.
     pub(super) stage: Stage,
     pub(super) outcome: Result<(), Broken>,
-}
-
-/// What the bounds of a run follow from.
-pub(super) struct Basis<'a> {
-    pub(super) conditions: &'a Conditions,
-    /// During the search, the best result so far.
-    pub(super) capacity: Capacity,
 }
 
 /// The load of the seed's experiment; `None` if the capacity has needed the deepest queue already.

@@ -13,9 +13,9 @@ use std::time::Duration;
 use qlab_loadgen::keys::KeyDistribution;
 use qlab_report::format::numbers::{bytes, count};
 
-use super::{Basis, Broken, quiet, siblings};
+use super::{Broken, quiet, siblings};
 use crate::plan::{Fault, Kind, OVERLOAD, Point};
-use crate::stack::capacity::{Capacity, outstanding_max, throughput_per_s};
+use crate::stack::capacity::{Basis, Capacity, MIX_OPERATIONS_MIN, outstanding_max, throughput_per_s};
 use crate::stack::conditions::Conditions;
 use crate::stack::machine::LARGE_BYTES;
 use crate::stack::numbers::percent;
@@ -33,8 +33,6 @@ const FULL_LINK: f64 = 0.8;
 const BYTES_FACTOR_MAX: f64 = 2.0;
 /// The headers, votes and signatures of an operation for each pair of replicas, if it shares none of them.
 const PAIR_BYTES: f64 = 512.0;
-/// Fewer operations may lack the writes of their mix, and so do not show the bytes that it needs.
-const MIX_OPERATIONS_MIN: u64 = 50;
 /// The longest wait in the deep queue. Clients give an operation up after 10 s, which is no collapse.
 const QUEUE_TIME_MAX: Duration = Duration::from_secs(4);
 /// The shortest deep loop, in timeouts of its clients. Retries must have time to begin.

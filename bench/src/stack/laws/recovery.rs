@@ -20,9 +20,10 @@ use qlab_transport::Congestion;
 
 use super::responses::Responses;
 use super::siblings;
-use super::{Basis, Broken, quiet};
+use super::{Broken, quiet};
 use crate::measure::load::FAULT_SLICE;
 use crate::plan::{Point, ROUND_TRIP_MIN};
+use crate::stack::capacity::Basis;
 use crate::stack::conditions::Conditions;
 use crate::stack::experiment::Faults;
 use crate::stack::machine::SEND;
