@@ -20,7 +20,6 @@ use qlab_report::Verdict;
 
 use self::recovery::Timetable;
 use super::capacity::Basis;
-use super::conditions::Conditions;
 use super::experiment::{Experiment, Faults};
 use super::observer::Stage;
 use super::runs::{Failure, Load, Offer, Run};

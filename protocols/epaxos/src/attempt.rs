@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 
 use qlab_kernel::{NodeId, NodeSet, Time};
 
+use crate::asked::Asked;
 use crate::ids::{Ballot, Id, Prefix};
 use crate::record::Decision;
 use crate::step::{Answer, Question, Step};
-use crate::ticks::Asked;
 use crate::{EPaxos, Effects};
 
 /// An attempt to commit an instance in the ballot that this replica has promised.

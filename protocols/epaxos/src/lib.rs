@@ -37,7 +37,7 @@
 //! | reads | commands like all others | one round trip that collects dependencies and stores nothing; no write depends on a read | `reads` |
 //! | commits | taken in the current ballot | taken in any ballot, and sent in answer to any request | `acceptor` |
 //! | crashes | final | a journal and restarts | `journal` |
-//! | messages | never lost | retries, and timeouts that choose who recovers | `ticks`, `peers` |
+//! | messages | never lost | retries, and timeouts that choose who recovers | `ticks`, `asked`, `peers` |
 //! | memory | unbounded | old instances are discarded, and a replica that missed them copies registers | `discarding`, `catch_up` |
 //! | clients | none | sessions that belong to one replica, and back-pressure | `requests` |
 //!
@@ -51,6 +51,7 @@
 #![forbid(unsafe_code)]
 
 mod acceptor;
+mod asked;
 mod attempt;
 mod catch_up;
 mod commit;

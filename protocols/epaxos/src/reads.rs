@@ -12,10 +12,11 @@ use qlab_kernel::knob::Knob;
 use qlab_kernel::{Batch, NodeId, NodeSet, ReplyBody, mutant};
 use qlab_parts::own_sessions::Client;
 
+use crate::asked::Asked;
 use crate::ids::{Id, Prefix};
 use crate::requests::{Queue, items};
 use crate::step::Step;
-use crate::ticks::{Asked, is_retry_due};
+use crate::ticks::is_retry_due;
 use crate::{EPaxos, Effects};
 
 /// Size from which the reads of a burst share one copy of a value. Otherwise one request could copy it a hundred thousand times.

@@ -22,11 +22,7 @@
 //! A restarted replica begins its recoveries before it has a connection, so their first questions are lost. All later writes may depend on
 //! these instances. So it repeats their questions to a peer at that peer's first message. To the peer, this equals any other retry.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-use qlab_kernel::{NodeId, NodeSet, Time};
-use qlab_parts::Resend;
+use qlab_kernel::{NodeId, NodeSet};
 
 use crate::attempt::Stage;
 use crate::config::WINDOW_INSTANCES_MAX;
@@ -53,34 +49,6 @@ pub(crate) const fn is_retry_due(ticks: &mut u64) -> bool {
 /// The timeouts that a recovery's ballot adds to the wait for the next one, and the factor for its retry interval.
 fn ballot_back_off(ballot: Ballot) -> u64 {
     1 << (ballot.round.clamp(1, BACK_OFF_ROUND_MAX) - 1)
-}
-
-/// When each peer was last asked a question.
-#[derive(Debug)]
-pub(crate) struct Asked {
-    first: Time,
-    again: BTreeMap<NodeId, Resend>,
-}
-
-impl Asked {
-    pub(crate) const fn at(first: Time) -> Self {
-        Self { first, again: BTreeMap::new() }
-    }
-
-    /// Those of the silent peers that are asked again now. A peer that lags ignores questions, so one that has
-    /// arrived is repeated too. The caller has counted the wait in ticks, which do not pass while the disk stalls.
-    pub(crate) fn repeat(&mut self, now: Time, silent: NodeSet, effects: &Effects) -> NodeSet {
-        let mut peers = NodeSet::EMPTY;
-        for peer in silent.iter() {
-            let mut resend = self.again.get(&peer).copied().unwrap_or(Resend::new(self.first));
-            if resend.is_due(now, effects.path(peer), Duration::ZERO) {
-                resend.note_repeated(now);
-                self.again.insert(peer, resend);
-                peers.insert(peer);
-            }
-        }
-        peers
-    }
 }
 
 impl EPaxos {

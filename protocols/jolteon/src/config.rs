@@ -10,6 +10,9 @@ use qlab_parts::{ConfigError, Configuration};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// Round timeouts for which a replica keeps a request that is not confirmed, or an outline that is not filled.
+pub(crate) const KEPT_TIMEOUTS: u32 = 4;
+
 /// The options of Jolteon.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]

@@ -13,7 +13,7 @@ use qlab_machines::service::INTERNAL_SESSION;
 
 use crate::Jolteon;
 use crate::block::body_bytes_max;
-use crate::config::Leader;
+use crate::config::{KEPT_TIMEOUTS, Leader};
 use crate::message::{ITEMS_MAX, Message};
 use crate::outlines::Lateness;
 
@@ -21,8 +21,6 @@ const ITEMS_KNOB: Knob = Knob { usual: ITEMS_MAX, tiny: 8 };
 
 /// Round timeouts for which a replica stays wary, for each replica of the cluster. Crashed leaders cost less than one.
 const WARY_TIMEOUTS: u32 = 4;
-/// Round timeouts for which a replica keeps a request that is not confirmed, or an outline that is not filled.
-pub(crate) const KEPT_TIMEOUTS: u32 = 4;
 /// Status intervals for which a vouch supports a timer.
 pub(crate) const TIMER_INTERVALS: u32 = 2;
 /// Status intervals for which a vouch supports a relay. The vouch and the relay may each take one to arrive.

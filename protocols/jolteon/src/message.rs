@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use qlab_bft::request::ClientRequest;
+use qlab_bft::request::{ClientRequest, REQUESTS_MAX};
 use qlab_kernel::fields::ShortList;
 use qlab_kernel::{Index, Lane, wire};
 use qlab_keys::{Digest, Signature};
@@ -10,12 +10,29 @@ use qlab_parts::snapshot::Chunk;
 
 use crate::block::Block;
 use crate::certificate::{BlockId, Certificates, Checkpoint, Qc, Tc, Vote};
-use crate::outlines::Outline;
 use crate::rounds::Round;
 use crate::safety::Safety;
 
 /// Most blocks or digests in one message.
 pub(crate) const ITEMS_MAX: usize = 1024;
+
+/// A proposal with digests instead of requests.
+#[derive(Clone, Debug)]
+pub struct Outline {
+    pub(crate) block: BlockId,
+    pub(crate) qc: Qc,
+    pub(crate) tc: Option<Arc<Tc>>,
+    pub(crate) requests: Vec<Digest>,
+}
+
+wire!(struct Outline { block, qc, tc, requests: ShortList<REQUESTS_MAX> });
+
+impl Outline {
+    pub(crate) fn of(block: &Block, tc: Option<Arc<Tc>>) -> Self {
+        let requests = block.requests.iter().map(|request| *request.digest()).collect();
+        Self { block: block.id, qc: Arc::clone(&block.qc), tc, requests }
+    }
+}
 
 /// A message between replicas. The connection authenticates its sender.
 #[derive(Clone, Debug)]

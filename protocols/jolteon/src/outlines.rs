@@ -17,18 +17,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use qlab_bft::request::{ClientRequest, REQUESTS_MAX, Requests};
-use qlab_kernel::fields::ShortList;
-use qlab_kernel::{Effects, Event, NodeId, Time, wire};
+use qlab_bft::request::{ClientRequest, Requests};
+use qlab_kernel::{Effects, Event, NodeId, Time};
 use qlab_keys::Digest;
 use qlab_parts::slow_link::time_on_slow_link;
 
 use crate::Jolteon;
 use crate::block::Block;
-use crate::certificate::{BlockId, Qc, Tc};
-use crate::config::Config;
-use crate::intake::KEPT_TIMEOUTS;
-use crate::message::{ITEMS_MAX, Message};
+use crate::config::{Config, KEPT_TIMEOUTS};
+use crate::message::{ITEMS_MAX, Message, Outline};
 
 /// A replica waits for missing requests for at least this part of a status interval.
 const PATIENCE_DIVISOR: u32 = 20;
@@ -68,24 +65,6 @@ impl Lateness {
         self.is_high = self.patience >= patience_min && requests <= ITEMS_MAX / 2;
         self.patience -= self.patience / DECAY_DIVISOR;
         self.missed.take_if(|(_, since)| *since + config.round_timeout <= now);
-    }
-}
-
-/// A proposal with digests instead of requests.
-#[derive(Clone, Debug)]
-pub struct Outline {
-    pub(crate) block: BlockId,
-    qc: Qc,
-    pub(crate) tc: Option<Arc<Tc>>,
-    requests: Vec<Digest>,
-}
-
-wire!(struct Outline { block, qc, tc, requests: ShortList<REQUESTS_MAX> });
-
-impl Outline {
-    pub(crate) fn of(block: &Block, tc: Option<Arc<Tc>>) -> Self {
-        let requests = block.requests.iter().map(|request| *request.digest()).collect();
-        Self { block: block.id, qc: Arc::clone(&block.qc), tc, requests }
     }
 }
 

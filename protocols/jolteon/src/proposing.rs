@@ -14,7 +14,7 @@ use crate::certificate::{Certificate, Signable, Tc, Vote};
 use crate::config::Leader;
 use crate::mempool::Waiting;
 use crate::message::Message;
-use crate::outlines::Outline;
+use crate::message::Outline;
 use crate::rounds::Round;
 
 #[derive(Debug, Default)]

@@ -13,8 +13,6 @@ pub use qlab_system::System;
 use qlab_system::{About, OptionsError};
 pub use qlab_unreplicated::Unreplicated;
 
-use crate::entry;
-
 /// Selects a system by name. `with_system!(name, S => f::<S>())` evaluates the expression with the system's type as `S`. The
 /// result is `Some` of its value, or `None` if no system has that name. `with_system!(names)` is the array of all names.
 #[macro_export]
@@ -43,5 +41,5 @@ pub const NAMES: &[&str] = &with_system!(names);
 
 /// The properties of the built-in system with this name.
 pub fn about(name: &str) -> Result<&'static About, OptionsError> {
-    Ok(entry::find(&entry::builtin(), name)?.about)
+    with_system!(name, S => const { &S::ABOUT }).ok_or_else(|| OptionsError::UnknownSystem(name.into()))
 }

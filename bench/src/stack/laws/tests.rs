@@ -11,6 +11,8 @@ use qlab_os::model::census::{Census, Period, Sample};
 use super::*;
 use crate::plan::tests::plan;
 use crate::plan::{Fault, System};
+use crate::stack::capacity::Capacity;
+use crate::stack::conditions::Conditions;
 use crate::stack::experiment::Faults;
 use crate::stack::observer::Record;
 use crate::stack::runs::Arrivals;

@@ -22,7 +22,7 @@ use crate::certificate::{Certificates, Checkpoint, Qc, Timeout, Vote};
 use crate::config::Config;
 use crate::intake::is_tick;
 use crate::message::Message;
-use crate::outlines::Outline;
+use crate::message::Outline;
 use crate::rounds::{Rotation, Round};
 
 /// Shortest time between two of its own proposals. Otherwise a stable leader would fill a world with empty rounds.

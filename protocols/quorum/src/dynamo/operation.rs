@@ -6,7 +6,6 @@ use qlab_kernel::{NodeId, NodeSet, Outcome, Sequence, SessionId, Time};
 
 use super::content::State;
 use super::digest::Digest;
-use super::tombstones::Examination;
 
 /// An operation that waits for the answers of other replicas.
 #[derive(Clone, Debug)]
@@ -38,6 +37,23 @@ pub(crate) enum Task {
         examination: Examination,
         awaited: NodeSet,
     },
+}
+
+/// How far the removal of a tombstone has come.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Examination {
+    pub(super) deletion: Digest,
+    pub(super) asked: Asked,
+    /// The replicas that held the tombstone when all were asked.
+    pub(super) holders: NodeSet,
+}
+
+/// The rounds of a removal, in their order.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Asked {
+    All,
+    StandIns,
+    Homes,
 }
 
 /// See `deltas`.

@@ -11,7 +11,7 @@ use qlab_kernel::{Effects, NodeId, NodeSet, Time, mutant};
 use super::Dynamo;
 use super::content::{State, is_tombstone};
 use super::digest::Digest;
-use super::operation::{Operation, Task};
+use super::operation::{Asked, Examination, Operation, Task};
 
 /// Maximum number of tombstones that are examined at a time.
 const TOMBSTONES_MAX: Knob = Knob { usual: 256, tiny: 1 };
@@ -24,23 +24,6 @@ pub(crate) struct Timer {
     pub(super) at: Time,
     key: Bytes,
     examination: Examination,
-}
-
-/// How far the removal of a tombstone has come.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Examination {
-    pub(super) deletion: Digest,
-    asked: Asked,
-    /// The replicas that held the tombstone when all were asked.
-    holders: NodeSet,
-}
-
-/// The rounds of a removal, in their order.
-#[derive(Clone, Copy, Debug)]
-enum Asked {
-    All,
-    StandIns,
-    Homes,
 }
 
 impl Dynamo {

@@ -16,5 +16,6 @@
 pub mod clock;
 pub mod model;
 pub mod process;
+mod real_clock;
 pub mod sync;
 pub mod thread;

@@ -18,6 +18,7 @@
 //! | `steps` | threads as their code sees them |
 //! | `scheduler`, `fair` | threads as cores see them; the choice among those of one core |
 //! | `network`, `disk`, `queue` | sockets and links; disks; their common queue |
+//! | `flight` | datagrams on their way |
 //! | `process` | start, pause and kill; standard input and output |
 //! | `task` | futures on a thread of the model |
 //! | `usage` | for how long each resource was busy |
@@ -27,6 +28,7 @@ pub mod census;
 mod digest;
 pub mod disk;
 mod fair;
+mod flight;
 mod hardware;
 mod meter;
 mod network;
@@ -48,15 +50,16 @@ use rand::{Rng, SeedableRng};
 use rand_pcg::{Pcg64, Pcg64Mcg};
 
 pub use self::digest::Digest;
+pub use self::flight::Datagrams;
 pub use self::hardware::{Cost, Costs, Disk, Hardware, Link, Seat, Steps, Times, Waking};
-pub use self::network::{Datagrams, Port, route_mtu};
+pub use self::network::{Port, route_mtu};
 pub use self::pace::Reference;
 pub use self::process::{Launch, Process};
-pub use self::steps::{Thread, catch_up, compute, uncharged, waited_ns};
+pub use self::steps::{catch_up, compute, uncharged, waited_ns};
 pub(crate) use self::steps::{park, sleep_until, until};
 pub use self::usage::{SeatUsage, Usage};
 pub use self::work::{Work, count};
-use crate::clock::Origin;
+use crate::real_clock::Origin;
 
 thread_local! {
     /// Apart from `MODEL`, so that a real process reads one byte.
@@ -114,6 +117,10 @@ pub(crate) fn with<T>(change: impl FnOnce(&mut Model) -> T) -> T {
     MODEL.with_borrow_mut(|model| change(model.as_mut().expect("the caller runs in a model")))
 }
 
+/// A thread of the model.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Thread(usize);
+
 pub(crate) struct Model {
     hardware: Hardware,
     pub(crate) origin: Origin,
@@ -148,11 +155,11 @@ enum Event {
     /// The time limit of a wait has come.
     Alarm(Thread),
     /// The limit of their flow lets datagrams pass to the link of their sender.
-    Admitted(Box<network::Flight>),
+    Admitted(Box<flight::Flight>),
     /// The first bit has reached the link of the receiver.
-    Reached(Box<network::Flight>),
+    Reached(Box<flight::Flight>),
     /// The last bit has reached its socket.
-    Arrived(Box<network::Flight>),
+    Arrived(Box<flight::Flight>),
 }
 
 impl Event {

@@ -12,7 +12,8 @@ use quinn_proto::ConnectError;
 
 use crate::connection::{CloseReason, Room};
 use crate::device::Device;
-use crate::network::{Change, LinkId, Network};
+use crate::link_id::LinkId;
+use crate::network::{Change, Network};
 use crate::tls::{Plane, TlsError};
 use crate::{Counts, Dropped, FrameSink, Identity, Options, Roster, Socket, StartError, quic};
 

@@ -11,8 +11,8 @@ use qlab_kernel::client::commands_of_request;
 use quinn_proto::{Dir, ReadError, ReadableError, SendDatagramError, StreamId, VarInt};
 
 use crate::counters::Refused;
-use crate::endpoint::Options;
 use crate::framing::{FrameDecoder, OversizedFrame};
+use crate::options::Options;
 use crate::queue::{Dropped, FrameSink, Queue, encode_alone};
 use crate::receipts::{Receipts, UnderWay};
 use crate::tls::Plane;

@@ -6,7 +6,8 @@ use qlab_kernel::NodeId;
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 
-use crate::network::{LinkId, Network, clock};
+use crate::link_id::LinkId;
+use crate::network::{Network, clock};
 use crate::tls::{Plane, TlsError};
 use crate::tuning::{REDIAL_PAUSE_MAX, REDIAL_PAUSE_MIN};
 use crate::{Identity, ReplicaEntry, Roster, quic};

@@ -10,7 +10,8 @@ use qlab_kernel::limits::FRAME_BYTES_MAX;
 use quinn_proto::{ClientConfig, ConnectionError, ConnectionId, Dir, StreamId};
 
 use crate::connection::CloseReason;
-use crate::network::{Change, LinkId, Network, clock};
+use crate::link_id::LinkId;
+use crate::network::{Change, Network, clock};
 use crate::tls::Plane;
 use crate::tuning::HANDSHAKE_DEADLINE;
 use crate::{Endpoint, Identity, Options, ReplicaEntry, Roster, Socket, quic};

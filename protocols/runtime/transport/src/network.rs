@@ -31,6 +31,7 @@ use crate::connection::{CloseReason, Connection, Room};
 use crate::counters::{Counts, Refused};
 use crate::device::Device;
 use crate::link::LinkControl;
+use crate::link_id::LinkId;
 use crate::path_mtus::PathMtus;
 use crate::shared_configs::{Route, SharedConfigs};
 use crate::tuning::{
@@ -41,22 +42,10 @@ use crate::udp::{Received, Udp};
 use crate::waiting::Waiting;
 use crate::{Dropped, FrameSink, Identity, Socket, UnderWay, quic};
 
-/// Number of a connection. An endpoint never uses a number twice.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LinkId(pub u64);
-
-/// Bits of a [`LinkId`] that hold the connection's place. The other bits count connections.
-const PLACE_BITS: u32 = 24;
 /// With more timers, those that are no longer wanted stay until they expire.
 const TIDIED_TIMERS_MAX: usize = 512;
 /// Longest wait for closed connections to drain. QUIC waits for three probe timeouts, and those include a pause of this process.
 const DRAIN_TIME_MAX: Duration = Duration::from_millis(200);
-
-impl LinkId {
-    fn place(self) -> usize {
-        (self.0 & ((1 << PLACE_BITS) - 1)) as usize
-    }
-}
 
 /// A change of a connection.
 #[derive(Debug)]
@@ -389,7 +378,7 @@ impl Network {
         // Each side of a handshake signs, verifies, and exchanges a key.
         model::count(Work::Signatures(3));
         self.started += 1;
-        let link = LinkId(self.started << PLACE_BITS | handle.0 as u64);
+        let link = LinkId::new(self.started, handle.0);
         let place = link.place();
         if self.connections.len() <= place {
             self.connections.resize_with(place + 1, || None);

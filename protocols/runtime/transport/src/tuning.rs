@@ -29,7 +29,7 @@ use quinn_proto::{IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
 use serde::{Deserialize, Serialize};
 
 use crate::congestion::{Congestion, CongestionMeter, Factory};
-use crate::socket::route_mtu;
+use crate::route::route_mtu;
 
 /// Kernel buffers of the UDP socket, for each direction. With the default of 208 KiB a burst causes loss, and loss causes
 /// congestion collapse: throughput falls to a seventh in bulk and to a twentieth in small frames. An endpoint

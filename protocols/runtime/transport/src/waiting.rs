@@ -8,7 +8,7 @@
 
 use std::collections::VecDeque;
 
-use crate::network::LinkId;
+use crate::link_id::LinkId;
 use crate::tls::Plane;
 
 #[derive(Debug, Default)]

@@ -4,10 +4,6 @@ use std::marker::PhantomData;
 
 use qlab_checker::Model;
 use qlab_system::{Keys, System};
-use rand::SeedableRng;
-use rand_pcg::Pcg32;
-
-use crate::subject::Subject;
 
 /// What the simulator concludes from a protocol's implementation of [`System`]. It holds no data of its own, so a
 /// protocol is simulated under the assumptions under which it is measured.
@@ -40,15 +36,5 @@ impl<S: System> Description<S> {
     #[must_use]
     pub fn unordered_reads(&self, config: &S::Config) -> bool {
         S::client_rules(config, S::ABOUT.replicas as usize).is_some_and(|rules| rules.unordered_reads)
-    }
-}
-
-impl<S: Subject> Description<S> {
-    /// How many of this many replicas must give the same answer before a client accepts it. The configuration must not
-    /// change that.
-    #[must_use]
-    pub fn matching(&self, nodes: usize) -> usize {
-        let any_config = S::config(&mut Pcg32::seed_from_u64(0), nodes);
-        S::client_rules(&any_config, nodes).map_or(1, |rules| rules.matching)
     }
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use qlab_kernel::{NodeId, Protocol, Request, Term, Time};
 use qlab_machines::MachineKind;
 use qlab_system::{Byzantine, System};
-use rand::RngExt;
+use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg32;
 
 use crate::connectivity::Connectivity;
@@ -213,5 +213,15 @@ impl<S: Subject> Default for Setup<S> {
             checks_own_laws: true,
             records_trace: false,
         }
+    }
+}
+
+impl<S: Subject> Description<S> {
+    /// How many of this many replicas must give the same answer before a client accepts it. The configuration must not
+    /// change that.
+    #[must_use]
+    pub fn matching(&self, nodes: usize) -> usize {
+        let any_config = S::config(&mut Pcg32::seed_from_u64(0), nodes);
+        S::client_rules(&any_config, nodes).map_or(1, |rules| rules.matching)
     }
 }

@@ -4,7 +4,7 @@
 //! its syncs per second, and each takes half of the time of a sync besides.
 
 use super::queue::{Queue, time_ns};
-use super::scheduler::Action;
+use super::scheduler::{Action, Request};
 use super::steps::{call, end_step};
 use super::{Disk, Model};
 
@@ -23,11 +23,6 @@ pub(super) struct DiskState {
 pub(super) struct Syncing {
     pub(super) waits: Queue,
     pub(super) syncs: u64,
-}
-
-pub(super) enum Request {
-    Transfer { bytes: usize },
-    Flush { allocates: bool },
 }
 
 /// Charges a write that stays in the kernel's cache.

@@ -7,7 +7,7 @@
 use rustix::time::ClockId;
 
 use super::work::READING_NS;
-use crate::clock::real_ns;
+use crate::real_clock::real_ns;
 
 /// A lap of this length may contain a pause.
 const SUSPECT_NS: u64 = 50_000;

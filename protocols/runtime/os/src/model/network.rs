@@ -8,16 +8,12 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use super::flight::{BUFFER_BYTES, Datagrams, Flight};
 use super::queue::{Queue, time_ns};
 use super::scheduler::{Action, State, Wait};
 use super::steps::{call, catch_up, end_step};
-use super::{Cost, Event, Model, Steps, Thread, Work, with};
-use crate::clock::after_ns;
+use super::{Cost, Event, Model, Thread, with};
 
-/// Bytes that a datagram takes on a link besides its contents: UDP 8, IPv4 20, and Ethernet 38 with preamble and gap.
-const FRAMING_BYTES: usize = 66;
-/// Bytes that may wait for a link or in a socket. Further datagrams are lost. Linux grants twice the 4 MiB that the transport asks for.
-const BUFFER_BYTES: usize = 8 << 20;
 /// The longest wait for the link of a receiver. That queue is in a switch, whose buffer is sized for one
 /// long round trip (Villamizar and Song, 1994).
 const SWITCH_QUEUE_NS: u64 = 100_000_000;
@@ -25,45 +21,6 @@ const SWITCH_QUEUE_NS: u64 = 100_000_000;
 const SWITCH_BYTES_MIN: usize = 128 << 10;
 /// What the kernel counts against a socket's buffer for each arrival, besides its contents.
 const BOOKKEEPING_BYTES: usize = 768;
-
-/// What one system call sends.
-#[derive(Clone, Debug)]
-pub struct Datagrams {
-    /// The destination for their sender, and the source for their receiver.
-    pub remote: SocketAddr,
-    /// The datagrams, one after the other.
-    pub contents: Vec<u8>,
-    /// The size of each. The last one may be shorter.
-    pub segment_bytes: usize,
-    /// The bits of explicit congestion notification.
-    pub ecn: u8,
-}
-
-impl Datagrams {
-    fn count(&self) -> usize {
-        self.contents.len().div_ceil(self.segment_bytes)
-    }
-
-    /// What it takes to encrypt or decrypt them, unless that is part of a timed step.
-    fn counted_ns(&self, steps: Steps) -> u64 {
-        match steps {
-            Steps::Timed(_) => 0,
-            Steps::Counted => {
-                Work::Datagrams(self.count()).time_ns() + Work::Bytes(self.contents.len()).time_ns()
-            }
-        }
-    }
-}
-
-/// Datagrams on their way, as their receiver will see them.
-pub(super) struct Flight {
-    datagrams: Datagrams,
-    pub(super) port: u16,
-    /// The seat of their sender.
-    seat: usize,
-    /// The time that they took in their flow or on the link of their sender, whichever is longer.
-    sending_ns: u64,
-}
 
 /// The datagrams from a port of a seat to one other port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -179,7 +136,9 @@ impl Port {
 
     /// Waits until something has arrived, the caller is unparked, or the time has passed.
     pub fn wait(&self, time_max: Duration) {
-        end_step(Action::Wait(Wait::Socket(self.0.port()), after_ns(time_max)));
+        let time_max_ns = u64::try_from(time_max.as_nanos()).unwrap_or(u64::MAX);
+        let deadline_ns = with(Model::read_clock).saturating_add(time_max_ns);
+        end_step(Action::Wait(Wait::Socket(self.0.port()), deadline_ns));
     }
 }
 
@@ -280,15 +239,5 @@ impl Model {
         if self.threads[owner.0].state == State::Waiting(Wait::Socket(port)) {
             self.wake(owner, sender);
         }
-    }
-}
-
-impl Flight {
-    /// When they begin to cross a link, and how long that takes; `None` if its queue is full.
-    fn book(&self, queue: &mut Queue, bytes_per_s: f64, now_ns: u64) -> Option<(u64, u64)> {
-        let bytes = self.datagrams.contents.len() + FRAMING_BYTES * self.datagrams.count();
-        let length_ns = time_ns(bytes, bytes_per_s);
-        (queue.backlog_ns(now_ns) <= time_ns(BUFFER_BYTES, bytes_per_s))
-            .then(|| (queue.book(now_ns, length_ns), length_ns))
     }
 }

@@ -5,10 +5,10 @@
 
 use std::collections::VecDeque;
 
-use super::disk::Request;
+use generator::Generator;
+
 use super::fair::RunQueue;
-use super::network::Flight;
-use super::steps::Coroutine;
+use super::flight::Flight;
 use super::{Costs, Event, EventId, Model, Thread, Waking};
 
 /// Interval of the kernel's ticks.
@@ -22,6 +22,8 @@ const ELASTIC_LOAD: f64 = 0.75;
 pub(super) const DEMAND_MEMORY_NS: f64 = 5e6;
 pub(super) const STRETCH_MAX: f64 = 1000.0;
 
+type Coroutine = Generator<'static, (), ()>;
+
 /// What happens after a piece of work. All but the first two end a step.
 pub(super) enum Action {
     Send(Box<Flight>),
@@ -32,6 +34,12 @@ pub(super) enum Action {
     /// With its latency.
     Disk(Request, u64),
     End,
+}
+
+/// What a thread asks of its disk.
+pub(super) enum Request {
+    Transfer { bytes: usize },
+    Flush { allocates: bool },
 }
 
 /// What ends a wait before its time limit.

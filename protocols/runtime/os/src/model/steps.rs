@@ -3,20 +3,14 @@
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
 
-use generator::{Generator, Gn};
+use generator::Gn;
 
 use super::scheduler::{Action, DEMAND_MEMORY_NS, STRETCH_MAX, ThreadState, Wait};
 use super::work::STEP_NS;
-use super::{Cost, Model, Steps, is_active, with};
+use super::{Cost, Model, Steps, Thread, is_active, with};
 
 /// Size of a thread's stack in words: 8 MiB, as that of a main thread. Only the pages that are used take memory.
 const STACK_WORDS: usize = 1 << 20;
-
-pub(super) type Coroutine = Generator<'static, (), ()>;
-
-/// A thread of the model.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Thread(pub(super) usize);
 
 /// The step that runs. Its times are those of the thread's virtual core.
 pub(super) struct Step {

@@ -6,7 +6,8 @@ use std::time::Duration;
 use rustix::time::ClockId;
 
 use super::*;
-use crate::clock::{monotonic_ns, real_ns};
+use crate::clock::monotonic_ns;
+use crate::real_clock::real_ns;
 use crate::sync::receive;
 use crate::thread::sleep;
 
