@@ -204,7 +204,7 @@ impl Pbft {
         }
         touched.retain(|seq| self.is_in_window(*seq));
         touched.iter().for_each(|seq| self.accept_supported(now, *seq, effects));
-        self.certify(now, &touched, effects);
+        self.certify(&touched, effects);
         touched.iter().for_each(|seq| self.count_commits(*seq));
         self.burst.touched.clear();
     }

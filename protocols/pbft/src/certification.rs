@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use qlab_kernel::{Effects, Event, Index, NodeId, Time, mutant};
+use qlab_kernel::{Effects, Event, Index, NodeId, mutant};
 use qlab_keys::Claim;
 
 use crate::Pbft;
@@ -16,15 +16,12 @@ use crate::slots::{Acceptance, Validity};
 
 impl Pbft {
     /// Persists a certificate for each of these entries that has become prepared.
-    pub(crate) fn certify(&mut self, now: Time, entries: &BTreeSet<Index>, effects: &mut Effects<Self>) {
+    pub(crate) fn certify(&mut self, entries: &BTreeSet<Index>, effects: &mut Effects<Self>) {
         // An invalid signature drops out, and the next prepare takes its place.
         while self.verify_candidates(entries, effects) {}
         for &seq in entries {
             if let Some(candidates) = self.candidates(seq) {
                 self.persist_certificate(seq, &candidates, effects);
-                if self.planned.is_some_and(|last| seq <= last) {
-                    self.view_timer.on_planned(now, self.config.view_timeout);
-                }
             }
         }
     }

@@ -113,7 +113,6 @@ impl Pbft {
         let new_view =
             Arc::new(NewView::signed(view, named, &plan.proposals, |it| self.authenticator.sign(it)));
         self.enter(now, &new_view, votes, &plan, effects);
-        self.view_timer.await_backups(self.config.view_timeout);
         for peer in self.seat.peers().iter() {
             // Gated: after a crash, this primary must know that it has begun this view, so that it does not begin it again.
             effects.send(peer, Message::NewView(Arc::clone(&new_view)));
