@@ -12,6 +12,10 @@
 //!
 //! As in PBFT, a replica that gives up a stable leader alone only follows until the view ends. It repeats its timeout meanwhile, and f
 //! Byzantine replicas can end the view with it.
+//!
+//! A lone timeout in an idle cluster ends no view, so the pauses between its copies double, up to a limit. They end when the replica has a
+//! request, lacks a block or gets a peer's timeout. A peer that needs this timeout has timed out itself, and repeats that in each interval
+//! while it has a request. The pauses change only when a message leaves, so safety does not depend on them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,6 +23,7 @@ use std::time::Duration;
 
 use qlab_kernel::{Effects, Event, Index, NodeId, Term, Time};
 use qlab_keys::{Digest, Signature};
+use qlab_parts::Resend;
 
 use crate::Jolteon;
 use crate::certificate::{Certificates, Signable, Tc, Timeout};
@@ -30,6 +35,8 @@ use crate::verification::Checked;
 
 /// Maximum number of times that the timeout is doubled.
 const DOUBLINGS_MAX: u64 = 10;
+/// How often the pause between the copies of a lone timeout is doubled, at most.
+const PAUSE_DOUBLINGS_MAX: u32 = 5;
 /// Views by which the last commit trails when all is well.
 const COMMIT_LAG_VIEWS: u64 = 3;
 
@@ -44,6 +51,8 @@ pub(crate) struct Pacemaker {
     client: u16,
     /// The latest valid timeout of each replica.
     timeouts: BTreeMap<NodeId, (Timeout, Signature)>,
+    /// The copies of this replica's timeout since it is lone and idle.
+    idle_copies: Option<Resend>,
     /// The last view whose TC this replica has verified or formed since its start.
     failed_view: Option<Term>,
     /// The round of the last vote at the previous status interval.
@@ -149,6 +158,7 @@ impl Jolteon {
     fn time_out(&mut self, effects: &mut Effects<Self>) {
         self.safety.timed_out = self.rotation.last_of_view(self.safety.round());
         self.persist_state(effects);
+        self.pacemaker.idle_copies = None;
         self.counts.timeouts += 1;
         effects.event(Event::Campaigned(self.rotation.view(self.safety.timed_out).next()));
         self.send_timeout(effects);
@@ -159,6 +169,23 @@ impl Jolteon {
         let signature =
             self.authenticator.sign(&Timeout { round, high_round: certificates.high.round() }.statement());
         self.promise(self.seat.members, &Message::Timeout { round, certificates, signature }, effects);
+    }
+
+    fn repeat_timeout(&mut self, now: Time, effects: &mut Effects<Self>) {
+        let is_lone = self.pacemaker.timeouts.keys().all(|signer| *signer == self.seat.me);
+        let is_idle = self.mempool.len() == 0 && self.uncommitted_requests() == Some(0);
+        let copies = &mut self.pacemaker.idle_copies;
+        match copies {
+            _ if !is_lone || !is_idle => *copies = None,
+            None => *copies = Some(Resend::new(now)),
+            Some(resend) => {
+                if now < resend.sent_at() + resend.wait(self.config.status_interval, PAUSE_DOUBLINGS_MAX) {
+                    return;
+                }
+                resend.note_repeated(now);
+            }
+        }
+        self.send_timeout(effects);
     }
 
     pub(crate) fn on_timeout(
@@ -251,7 +278,7 @@ impl Jolteon {
     pub(crate) fn repeat_and_ask(&mut self, now: Time, effects: &mut Effects<Self>) {
         self.relay_awaited(effects);
         if self.safety.has_timed_out() {
-            self.send_timeout(effects);
+            self.repeat_timeout(now, effects);
         }
         if std::mem::replace(&mut self.pacemaker.voted, self.safety.voted.round) != self.safety.voted.round {
             return;
