@@ -220,7 +220,8 @@ impl Driver {
         let doublings = progress.timeouts.saturating_sub(1).min(DOUBLINGS_MAX);
         let timeout_ns = nanoseconds(self.config.timeout);
         let mut latency_ns = progress.queued_until_ns.saturating_sub(now_ns);
-        if self.has_bound_sessions {
+        let has_writes = |number: usize| self.sessions[number].writes.has_sent();
+        if self.has_bound_sessions && self.sessions_of(link).any(has_writes) {
             // A move loses the outcomes of writes, so the client would never learn that they only take long.
             latency_ns = latency_ns.max(self.round_trip_ns.unwrap_or(0));
         }
