@@ -15,7 +15,8 @@
 //!
 //! A lone timeout in an idle cluster ends no view, so the pauses between its copies double, up to a limit. They end when the replica has a
 //! request, lacks a block or gets a peer's timeout. A peer that needs this timeout has timed out itself, and repeats that in each interval
-//! while it has a request. The pauses change only when a message leaves, so safety does not depend on them.
+//! while it has a request. The pauses change only when a message leaves, so safety does not depend on them. Two replicas that
+//! have each other's timeouts go on at the full rate, because neither knows that its own has arrived.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Byzantine replicas of PBFT. Each runs a correct core, whose inputs and messages a wrapper changes and signs with the replica's own keys.
 //!
 //! Under `slow-leader`, the throughput of `pbft` has a lower bound. With N < 1,024 requests outstanding, each is answered within T = client
-//! timeout + view timeout + one agreement, unless later views fail too. So at least N / T are answered per second.
+//! timeout + four view timeouts + one agreement, unless later views fail too. So at least N / T are answered per second.
 //!
 //! | module | attacks |
 //! |---|---|
