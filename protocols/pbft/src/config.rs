@@ -23,7 +23,7 @@ pub struct Config {
     pub authentication: Authentication,
     /// How long an entry, or a request that the primary must order, may wait for execution before a backup votes for the next view.
     /// The timeout doubles with each view change until a view lasts for at least the whole timeout (OSDI '99 §4.5.2). It should
-    /// be at least 12 round trips. While earlier entries are executed, a request may wait for up to four timeouts.
+    /// be at least 12 round trips. While earlier large entries are executed, a request may wait for up to four timeouts.
     #[serde(rename = "view_timeout_ms", deserialize_with = "millis")]
     pub view_timeout: Duration,
     /// Interval between status messages, in which a replica reports its progress so that peers send what it lacks.
