@@ -13,10 +13,10 @@
 //! As in PBFT, a replica that gives up a stable leader alone only follows until the view ends. It repeats its timeout meanwhile, and f
 //! Byzantine replicas can end the view with it.
 //!
-//! A lone timeout in an idle cluster ends no view, so the pauses between its copies double, up to a limit. They end when the replica has a
-//! request, lacks a block or gets a peer's timeout. A peer that needs this timeout has timed out itself, and repeats that in each interval
-//! while it has a request. The pauses change only when a message leaves, so safety does not depend on them. Two replicas that
-//! have each other's timeouts go on at the full rate, because neither knows that its own has arrived.
+//! One replica's timeout ends no view. So while that replica is idle and has no timeout of a peer, it doubles the pause between the copies
+//! of its own, up to 32 status intervals. It returns to one interval when it has a request, lacks a block or gets a peer's timeout. A peer
+//! that needs the timeout has timed out too, and repeats its own in each interval while it has a request. Safety does not depend on when a
+//! copy leaves. Two replicas that hold each other's timeouts repeat them in each interval, because neither knows that its own has arrived.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ pub(crate) struct Pacemaker {
     client: u16,
     /// The latest valid timeout of each replica.
     timeouts: BTreeMap<NodeId, (Timeout, Signature)>,
-    /// The copies of this replica's timeout since it is lone and idle.
+    /// Times the copies of this replica's timeout while the replica is idle and holds no timeout of a peer.
     idle_copies: Option<Resend>,
     /// The last view whose TC this replica has verified or formed since its start.
     failed_view: Option<Term>,
@@ -175,16 +175,15 @@ impl Jolteon {
     fn repeat_timeout(&mut self, now: Time, effects: &mut Effects<Self>) {
         let is_lone = self.pacemaker.timeouts.keys().all(|signer| *signer == self.seat.me);
         let is_idle = self.mempool.len() == 0 && self.uncommitted_requests() == Some(0);
-        let copies = &mut self.pacemaker.idle_copies;
-        match copies {
-            _ if !is_lone || !is_idle => *copies = None,
-            None => *copies = Some(Resend::new(now)),
-            Some(resend) => {
-                if now < resend.sent_at() + resend.wait(self.config.status_interval, PAUSE_DOUBLINGS_MAX) {
-                    return;
-                }
-                resend.note_repeated(now);
+        if !is_lone || !is_idle {
+            self.pacemaker.idle_copies = None;
+        } else if let Some(resend) = &mut self.pacemaker.idle_copies {
+            if now < resend.sent_at() + resend.wait(self.config.status_interval, PAUSE_DOUBLINGS_MAX) {
+                return;
             }
+            resend.note_repeated(now);
+        } else {
+            self.pacemaker.idle_copies = Some(Resend::new(now));
         }
         self.send_timeout(effects);
     }
