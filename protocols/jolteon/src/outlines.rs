@@ -35,8 +35,8 @@ const DECAY_DIVISOR: u32 = 16;
 /// status interval.
 const CALM_DIVISOR: u32 = 8;
 
-/// What so many bytes take on a slow link, up to half a round timeout. Without that wait, rounds time out under values of 64 KiB
-/// on links of 100 Mbit/s.
+/// What so many bytes take on a slow link, up to half a round timeout. Without that wait, rounds time out in a prediction with
+/// values of 64 KiB and links of 100 Mbit/s.
 pub(crate) fn transfer_time(bytes: usize, config: &Config) -> Duration {
     time_on_slow_link(bytes).min(config.round_timeout / 2)
 }
