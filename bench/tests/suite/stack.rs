@@ -55,6 +55,7 @@ fn conditions_that_invite_a_collapse_keep_every_law() {
         ("multi-paxos", 29, "a follower that returns"),
         ("dynamo", 289, "many hints"),
         ("caspaxos", 400_001, "conflicts while a replica is dead"),
+        ("caspaxos", 400_111, "a first loop with a handful of operations"),
         ("epaxos", 400_212, "commits that wait in a long queue"),
         ("jolteon", 400_055, "a lone timeout in an idle cluster"),
         ("dynamo", 400_128, "a hot key that refuses most writes"),

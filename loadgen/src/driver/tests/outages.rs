@@ -177,6 +177,19 @@ fn a_bound_session_waits_longer_where_even_the_fastest_write_is_slow() {
 }
 
 #[test]
+fn a_bound_session_waits_longer_only_while_it_has_an_unanswered_write() {
+    let mut outage = Outage::loaded("open:1/constant", 1, false);
+    outage.world.driver.expect_bound_sessions(true);
+    outage.world.driver.round_trip_ns = Some(3 * TIMEOUT_MS * MS);
+    let patience_ms = |outage: &Outage| outage.world.driver.patience_ns(0, outage.world.now_ns) / MS;
+    assert_eq!(patience_ms(&outage), TIMEOUT_MS);
+    while outage.queue.is_empty() {
+        outage.pass(10, STALLED);
+    }
+    assert_eq!(patience_ms(&outage), 7 * TIMEOUT_MS);
+}
+
+#[test]
 fn complaints_about_one_lane_do_not_hide_a_censored_command_of_another() {
     let config = DriverConfig { pack: 1, ..config(1, 2, 4096) };
     let mut driver = driver("closed:9", "0", config);
