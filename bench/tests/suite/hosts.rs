@@ -16,8 +16,8 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use crate::schedules::faults_of;
 use crate::{
-    End, cells, entries, list, processes, processes_of, qlab, run, run_dir, sorted, stored, temp_dir,
-    wait_until,
+    End, await_replica, cells, entries, list, processes, processes_of, qlab, run, run_dir, sorted, stored,
+    temp_dir, wait_until,
 };
 
 /// The name of this program on a host machine.
@@ -174,7 +174,7 @@ fn replicas_use_only_the_processors_that_the_hosts_file_names_and_end_with_a_kil
     choose(&format!("{first},1023")).end().says("host host3").says("no CPU 1023");
     let mut laboratory = choose(&first).spawn().unwrap();
     let data = dir.path().join("data-3");
-    wait_until("an agent and its replica", || processes_of(&data) == 2);
+    await_replica(&data);
     for process in processes(&data) {
         let status = fs::read_to_string(process.join("status")).unwrap();
         assert_eq!(allowed_cores(&status), first, "{status}");
@@ -195,7 +195,7 @@ fn an_interrupted_laboratory_removes_the_folders_of_its_replicas() {
     let hosts = hosts(dir.path(), LOGIN);
     let laboratory = run_on(&hosts, ENDLESS).process_group(0).spawn().unwrap();
     let data = dir.path().join("data-1");
-    wait_until("the first replica", || processes_of(&data) == 2);
+    await_replica(&data);
     // As Ctrl-C does, the signal reaches every process that the terminal knows.
     kill_process_group(Pid::from_child(&laboratory), Signal::TERM).unwrap();
     laboratory.end().fails();
@@ -269,14 +269,12 @@ fn a_launcher_keeps_its_quoted_words_and_is_started_again_when_it_is_turned_away
 /// Kills the agent of the second host machine once its replica runs.
 fn kill_second_agent(dir: &Path) {
     let data = dir.join("data-2");
-    // The agent and its replica.
-    wait_until("the second replica", || processes_of(&data) == 2);
+    await_replica(&data);
     let is_agent =
         |it: &PathBuf| fs::read_to_string(it.join("cmdline")).unwrap_or_default().contains("\0agent\0");
     for agent in Vec::from_iter(processes(&data).filter(is_agent)) {
         let id = agent.file_name().unwrap().to_str().unwrap().parse().unwrap();
-        // A replica that is just being started still has the command line of its agent, and ends with it.
-        let _ = kill_process(Pid::from_raw(id).unwrap(), Signal::KILL);
+        kill_process(Pid::from_raw(id).unwrap(), Signal::KILL).unwrap();
     }
 }
 
@@ -313,11 +311,7 @@ fn a_history_that_has_lost_a_line_gets_no_verdict() {
 fn the_logs_of_a_failed_measurement_reach_the_controller() {
     let dir = temp_dir();
     let laboratory = run_on(&hosts(dir.path(), LOGIN), ENDLESS).spawn().unwrap();
-    let is_replica =
-        |it: &PathBuf| fs::read_to_string(it.join("cmdline")).unwrap_or_default().contains("\0replica\0");
-    let data = dir.path().join("data-2");
-    wait_until("the second replica", || processes(&data).any(|it| is_replica(&it)));
-    let replica = processes(&data).find(is_replica).unwrap();
+    let replica = await_replica(&dir.path().join("data-2"));
     fs::write(replica.join("fd/2"), "last words\n").unwrap();
     let id = replica.file_name().unwrap().to_str().unwrap().parse().unwrap();
     kill_process(Pid::from_raw(id).unwrap(), Signal::KILL).unwrap();

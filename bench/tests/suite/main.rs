@@ -234,6 +234,18 @@ fn processes_of(dir: &Path) -> usize {
     processes(dir).count()
 }
 
+/// Waits for a replica under `dir`, and returns its folder in `/proc`. A count of processes would also take the shells of a launcher.
+fn await_replica(dir: &Path) -> PathBuf {
+    let is_replica =
+        |it: &PathBuf| fs::read_to_string(it.join("cmdline")).unwrap_or_default().contains("\0replica\0");
+    let mut replica = None;
+    wait_until("a replica", || {
+        replica = processes(dir).find(is_replica);
+        replica.is_some()
+    });
+    replica.unwrap()
+}
+
 /// Gives up after two minutes, only so that a defect does not hang the tests.
 fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
     for _ in 0..2400 {

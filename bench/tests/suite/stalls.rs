@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::{End, cells, list, processes_of, qlab, temp_dir, wait_until};
+use crate::{End, await_replica, cells, list, qlab, temp_dir, wait_until};
 
 /// Stops a run for a second after its first live line. Returns what it says afterwards, and what it prints.
 fn suspended(flags: &str) -> (String, serde_json::Value) {
@@ -47,7 +47,7 @@ fn a_fault_strikes_although_nobody_reads_the_output() {
     let mut command = qlab(&format!("{flags} --faults kill-all@2500ms/200ms"), out.path());
     let child = command.stderr(OwnedFd::from(full.try_clone().unwrap())).spawn().unwrap();
     drop(command);
-    wait_until("the replica", || processes_of(out.path()) > 1);
+    await_replica(out.path());
     // The flag is for this call only: the program must find a blocking socket.
     let fill = || rustix::net::send(&full, &[b'\n'; 64], rustix::net::SendFlags::DONTWAIT);
     while fill().is_ok() {}
