@@ -32,6 +32,7 @@ use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::run::{Moment, Outcome, Taken};
 use qlab_probes::effort::Effort;
 use qlab_probes::path::{Exchange, Responder};
+use qlab_probes::pauses::CorePauses;
 use qlab_products::client::Failure;
 use qlab_products::contact::Contact;
 use qlab_products::product::Member;
@@ -136,6 +137,8 @@ pub enum Order {
     },
     /// Report what has disturbed the host machine since the last such order.
     Witness,
+    /// Report the pauses of the host machine since the first such order.
+    Pauses,
     /// Report the share of the processor time that a hypervisor withholds from a fixed probe.
     ProbeSteal,
     /// Keep the processors busy with this many threads until the replicas are stopped.
@@ -288,6 +291,8 @@ pub enum Report {
     Effort(Effort),
     /// Answers [`Order::Witness`].
     Witnessed(Option<Noise>),
+    /// Answers [`Order::Pauses`], by the clock of this host machine; `None` if its kernel cannot measure them.
+    Paused(Option<CorePauses>),
     /// Answers [`Order::ProbeSteal`].
     Stolen(f64),
     /// Answers [`Order::Turn`].

@@ -11,6 +11,7 @@
 //! | [`cores`] | the processors that a host machine's programs may use |
 //! | [`processors`], [`interference`] | processor time of this program and of others, and what else a kernel does to a measurement |
 //! | [`witness`], `sentinel` | whether this host machine was disturbed, whatever system ran on it; whether this program stood still |
+//! | `pauses` | the short times in which this host machine stood still |
 //! | [`resources`] | the memory and the disk that a measurement may use |
 //! | [`work`], [`folder`] | the temporary folder of replicas, and its removal |
 //! | [`files`] | how plans, matrices and hosts files are found and read |
@@ -39,6 +40,7 @@ pub mod interrupt;
 pub mod listeners;
 pub mod log;
 pub mod machine;
+pub(crate) mod pauses;
 pub mod ports;
 pub mod processors;
 pub mod resources;

@@ -9,6 +9,7 @@
 //! | [`nemesis`], [`effects`] | faults during a measurement, and their effects on clients |
 //! | [`probes`] | figures that no client can see: the spread of writes, the errors of clocks |
 //! | [`conditions`] | the clocks and the other programs of the host machines |
+//! | `pauses` | the times in which they stood still, and what these add to latencies |
 //! | [`live`] | what is shown of a measurement while it runs |
 //! | `watcher` | everything that acts on the cluster or reads it while the load runs |
 //! | `leaders` | whether the planned replicas have led |
@@ -31,6 +32,7 @@ pub(crate) mod leaders;
 pub mod live;
 pub mod load;
 pub mod nemesis;
+mod pauses;
 pub mod probes;
 pub mod row;
 pub(crate) mod saturation;
@@ -51,6 +53,7 @@ use qlab_loadgen::run::{Outcome, Spec};
 use qlab_os::model::SeatUsage;
 use qlab_report::analysis::capacity::{GOODPUT_MIN, Obstacle};
 use qlab_report::format::operations::Sampled;
+use qlab_report::format::pauses::Pauses;
 use qlab_report::format::prediction::Prediction;
 use qlab_report::{Convergence, Freshness, Interference, Verdict};
 use tokio::sync::watch;
@@ -89,6 +92,8 @@ pub struct Measurement {
     pub(crate) memory_peaks: Vec<(Duration, u64)>,
     /// What the kernels of the host machines did to the window.
     pub interference: Interference,
+    /// When they stood still.
+    pub(crate) pauses: Pauses,
     /// The share that hypervisors withheld from a fixed probe afterwards; `None` if there was no reason for one.
     pub(crate) probed_stolen_share: Option<f64>,
     /// Where the time of the requests went; `None` if the replicas are not the laboratory's own, or if there is no load.
@@ -245,7 +250,7 @@ fn carry_out(
     let needs_probe = window.is_continuous() && !is_violated && !trial.interrupt.is_requested();
     let probed_stolen_share =
         if needs_probe { condition_watch.probe_steal(trial, at_generators)? } else { None };
-    let conditions = condition_watch.finish(at_generators, readings);
+    let conditions = condition_watch.finish(at_generators, readings, is_violated)?;
     let needs_leaders =
         trial.model.is_some() && !point.rotates_leader() || point.groups > 1 && point.has_lasting_leaders();
     let statuses =
@@ -264,7 +269,9 @@ fn carry_out(
     probed.visibility = probed.visibility.or(visible_ns.map(seen_by_reads));
     strikes.retain(|strike| point.faults.faults().contains(&strike.fault));
     remarks.extend((!judgement.explanation.is_empty()).then(|| judgement.explanation.clone()));
+    let parts = window.turns.as_ref().map_or(vec![outcome.recorder.window()], |turns| turns.spans.clone());
     let measured = Measurement {
+        pauses: conditions.pauses.figures(&parts, &outcome, point.objective),
         explained: traces.map(|traces| explain(trial, &outcome, traces, &conditions, &strikes)),
         outcome,
         by_site,
@@ -322,8 +329,10 @@ fn explain(
     let traced = |(ProcessName { node, group }, trace): (ProcessName, Trace)| {
         let (node, group) = (node.into(), group.into());
         let here_ns = conditions.here(trial.place(node), trace.since_ns).middle_ns();
-        Traced { node, group, ahead_ns: trace.since_ns.wrapping_sub(here_ns), trace }
+        let pauses = conditions.pauses.at(trial.place(node));
+        Traced { node, group, ahead_ns: trace.since_ns.wrapping_sub(here_ns), trace, pauses }
     };
+    let of_generator = |number| conditions.pauses.at(trial.point.generator_places.get(number).copied());
     let traces = Traces {
         window: outcome.recorder.window(),
         response_ns: &outcome.recorder.total().response,
@@ -335,7 +344,7 @@ fn explain(
         awaited_peers: trial.point.awaited_peers(),
         distances: &Distances::of(trial.point, strikes),
         are_answers_counted: trial.point.system.about().tolerates_byzantine,
-        is_one_host: trial.hosts.is_empty(),
+        generator_pauses: (0..outcome.traces.len()).map(of_generator).collect(),
     };
     traces.explain()
 }

@@ -7,11 +7,13 @@
 //! |---|---|
 //! | `blueprint`, `machine`, `reader` | a cluster file; one of its machines; the reading of its text |
 //! | `bottleneck` | what limits a predicted row |
+//! | `disks` | the disks of a cluster, for a run that emulates them |
 //! | `handicap` | conditions that both a real and a modelled cluster can have, to compare the two |
 //! | `what_if` | a cluster with one resource doubled |
 
 mod blueprint;
 mod bottleneck;
+mod disks;
 mod handicap;
 mod machine;
 
@@ -26,6 +28,7 @@ use qlab_os::model::{Hardware, Seat, Steps};
 
 pub(crate) use self::blueprint::Blueprint;
 pub(crate) use self::bottleneck::{Seen, prediction};
+pub(crate) use self::disks::DiskClusters;
 pub(crate) use self::handicap::{Handicap, Pinning};
 pub(crate) use self::machine::{Machine, StatedDisk};
 use crate::common::calibration::Calibration;
@@ -116,6 +119,12 @@ impl Model {
             delays_ns: delays_ns(point.placement.as_ref(), from),
         };
         hardware.seats = homes.iter().enumerate().map(seat).collect();
+        if !point.disks.is_empty() {
+            for (process, seat) in hardware.seats[..clients].iter_mut().enumerate() {
+                seat.disk = hardware.disks.len() + process % replicas;
+            }
+            hardware.disks.extend_from_slice(&point.disks);
+        }
         point.doubled.into_iter().for_each(|resource| what_if::double(&mut hardware, resource));
         Ok(hardware)
     }

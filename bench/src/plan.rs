@@ -30,6 +30,7 @@ mod audit;
 mod clocks;
 mod complete;
 mod deletions;
+mod disk;
 mod distances;
 mod draft;
 mod duration;
@@ -67,6 +68,7 @@ use qlab_report::format::place::CONFIRM;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 
+pub(crate) use self::disk::EmulatedDisk;
 pub use clocks::ClockSetup;
 pub use distances::Distances;
 pub(crate) use draft::systems::without;

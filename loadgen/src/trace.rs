@@ -1,5 +1,8 @@
 //! What a load generator records to explain its latencies: the times of a sample of its commands, and its waits for a processor.
 
+use std::ops::Range;
+
+use qlab_kernel::{Sequence, SessionId};
 use qlab_trace::{CommandId, Sample, Stall, StallKind, Stalls};
 use serde::{Deserialize, Serialize};
 
@@ -8,8 +11,6 @@ use crate::window::Window;
 
 /// Number of equal parts of a window whose slowest operations are kept.
 pub const PARTS: usize = 100;
-/// Least lateness, beyond the wait for a processor, that the generator's own work does not explain.
-const STOLEN_NS_MIN: u64 = 2_000_000;
 
 /// The record of one load generator, by its own clock.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -18,7 +19,9 @@ pub struct Trace {
     pub window: Window,
     /// Answered reads and writes with an intended start in the window.
     pub exchanges: Sample<Exchange>,
-    /// The generator's waits for a processor, and the times in which its host machine stood still.
+    /// Answered operations of any class with an intended start in the window: the time from that start to the answer.
+    pub responses: Sample<Range<u64>>,
+    /// The generator's waits for a processor.
     pub stalls: Stalls,
     /// For each part of the window, the longest response time of the answered reads and writes with an intended start in it.
     pub slowest_ns: Vec<u64>,
@@ -41,7 +44,13 @@ impl Trace {
     /// An empty record of a window.
     #[must_use]
     pub fn new(window: Window) -> Self {
-        Self { window, exchanges: Sample::default(), stalls: Stalls::default(), slowest_ns: vec![0; PARTS] }
+        Self {
+            window,
+            exchanges: Sample::default(),
+            responses: Sample::default(),
+            stalls: Stalls::default(),
+            slowest_ns: vec![0; PARTS],
+        }
     }
 
     /// A command was answered, after it was last sent at `resent_ns`.
@@ -55,14 +64,18 @@ impl Trace {
         }
     }
 
-    /// The generator has woken `late_ns` after its deadline, and has waited `waited_ns` for a processor.
-    pub(crate) fn woke(&mut self, late_ns: u64, waited_ns: u64, end_ns: u64) {
-        if end_ns < self.window.start_ns {
-            return;
+    /// The operation with this number has got its last answer.
+    pub(crate) fn completed(&mut self, number: u64, times: Times) {
+        if self.window.contains(times.intended_ns) {
+            let id = CommandId::of(SessionId(0), Sequence(number));
+            self.responses.add(id, times.intended_ns..times.completed_ns);
         }
-        self.stalls.add(Stall { kind: StallKind::Processor, end_ns, length_ns: waited_ns });
-        if late_ns >= waited_ns + STOLEN_NS_MIN {
-            self.stalls.add(Stall { kind: StallKind::Stolen, end_ns, length_ns: late_ns });
+    }
+
+    /// The generator has waited `length_ns` for a processor.
+    pub(crate) fn waited(&mut self, length_ns: u64, end_ns: u64) {
+        if end_ns >= self.window.start_ns {
+            self.stalls.add(Stall { kind: StallKind::Processor, end_ns, length_ns });
         }
     }
 }

@@ -20,6 +20,7 @@ use rustix::{
 };
 
 use crate::clock::Stopwatch;
+use crate::pauses::{CorePauses, HostMeter};
 
 /// Number of samples of a duration: the smallest that supports a 99th percentile.
 const SAMPLES: u64 = 1000;
@@ -29,6 +30,9 @@ const PROBE_TIME_MAX: Duration = Duration::from_secs(5);
 const BLOCK_BYTES: usize = 4096;
 /// Blocks of the file that is overwritten repeatedly.
 const FILE_BLOCKS: usize = 1024;
+/// For how long, and from how many threads, syncs try to cause pauses.
+const PAUSES_TIME: Duration = Duration::from_secs(2);
+const JOURNALS: usize = 3;
 /// How far ahead a timer is set.
 const TIMER_AHEAD: Duration = Duration::from_millis(1);
 
@@ -68,6 +72,24 @@ pub fn quick_fdatasync_ns(dir: &Path) -> io::Result<u64> {
     }
     times_ns.sort_unstable();
     Ok(times_ns[times_ns.len() / 2])
+}
+
+/// The pauses of this machine while threads sync as the journals of a cluster do, and the time for which it has watched.
+pub fn pauses_under_syncs(dir: &Path) -> io::Result<(Option<CorePauses>, Duration)> {
+    let (meter, watch) = (HostMeter::start()?, Stopwatch::start());
+    let sync = || {
+        let (file, mut turn) = (tempfile::tempfile_in(dir)?, 0);
+        while watch.elapsed() < PAUSES_TIME {
+            write_synced(&file, &[0x5A; BLOCK_BYTES], turn % FILE_BLOCKS)?;
+            turn += 1;
+        }
+        io::Result::Ok(())
+    };
+    std::thread::scope(|scope| {
+        let threads = [(); JOURNALS].map(|()| scope.spawn(sync));
+        threads.into_iter().try_for_each(|thread| thread.join().expect("a sync does not panic"))
+    })?;
+    Ok((meter.since(0), watch.elapsed()))
 }
 
 fn write_synced(file: &File, block: &[u8], at: usize) -> io::Result<()> {

@@ -6,6 +6,7 @@
 //! | [`checks`] | the measurements behind the checks of `qlab doctor` |
 //! | [`echo`] | a request and its answer without any protocol |
 //! | [`effort`] | the CPU time of processes, and their waits for a core |
+//! | [`pauses`] | the times in which a host stands still |
 //! | [`cores`] | the cores on which programs run |
 //! | [`path`] | round trips and clock readings between hosts |
 //! | [`offsets`] | the offset of a host's clock, with a bound on the error |
@@ -25,4 +26,5 @@ pub mod echo;
 pub mod effort;
 pub mod offsets;
 pub mod path;
+pub mod pauses;
 pub mod transfer;

@@ -29,6 +29,7 @@ pub mod operations;
 pub mod origin;
 
 pub(crate) mod output;
+pub mod pauses;
 pub mod place;
 pub mod prediction;
 pub mod quantiles;

@@ -19,6 +19,7 @@ use super::turn::Duty;
 use super::{CONTINUE_INTERVAL, LINGER_MAX, Order, Report};
 use crate::common::calibration::{Calibration, Parts};
 use crate::common::clock::{Stopwatch, wait};
+use crate::common::pauses::PauseWatch;
 use crate::common::witness::Witness;
 use crate::common::{doctor, ports, processors, work};
 
@@ -50,6 +51,7 @@ struct Berth {
     generator: Option<Generator>,
     processes: Processes,
     witness: Option<Witness>,
+    pauses: Option<PauseWatch>,
     listening: Option<Listening>,
     clocks: Option<ClockWatch>,
     proxy: Option<Proxy>,
@@ -65,6 +67,7 @@ impl Berth {
             generator: None,
             processes,
             witness: None,
+            pauses: None,
             listening: None,
             clocks: None,
             proxy: None,
@@ -133,6 +136,11 @@ impl Berth {
                 let mut witness = self.witness.take().map_or_else(|| Witness::begin(work), Ok)?;
                 self.report(Report::Witnessed(witness.noise()?));
                 self.witness = Some(witness);
+            }
+            Order::Pauses => {
+                let watch = self.pauses.take().map_or_else(PauseWatch::start, Ok)?;
+                self.report(Report::Paused(watch.pauses()));
+                self.pauses = Some(watch);
             }
             Order::ProbeSteal => self.report(Report::Stolen(processors::probe_stolen_share())),
             Order::Load(load) => {

@@ -37,7 +37,9 @@ use crate::common::huge_pages::{SETTING as HUGE_PAGES, TUNABLES};
 use crate::common::interference::KernelCounters;
 use crate::common::log::without_backtraces;
 use crate::common::ports::Lease;
+use crate::common::resources::SHARED_MEMORY;
 use crate::common::usage::Usage;
+use crate::common::work::WorkDir;
 use crate::common::{folder, machine};
 
 /// Freed memory that the allocator of a replica keeps.
@@ -58,6 +60,8 @@ type Diversion = Arc<Mutex<Option<Sender<(ProcessName, control::Status)>>>>;
 pub struct Processes {
     program: PathBuf,
     dir: PathBuf,
+    /// Has the contents of emulated disks.
+    in_memory: Option<WorkDir>,
     reports: Sender<Report>,
     running: BTreeMap<ProcessName, Process>,
     /// At the last [`Order::Interference`].
@@ -89,6 +93,7 @@ impl Processes {
         Self {
             program,
             dir,
+            in_memory: None,
             reports,
             running: BTreeMap::new(),
             counters: None,
@@ -162,6 +167,7 @@ impl Processes {
             | Order::Load(_)
             | Order::BeginLoad { .. }
             | Order::Witness
+            | Order::Pauses
             | Order::ProbeSteal
             | Order::Turn(_)
             | Order::Attend(..)
@@ -200,6 +206,11 @@ impl Processes {
         if let Some(groups) = start.cores_among {
             start.config.sizing.cores =
                 cores_of(start.process.group.into(), groups.into(), &Cores::allowed());
+        }
+        if start.config.emulated_disk.is_some() && start.config.sizing.may_restart {
+            let folder =
+                self.in_memory.take().map_or_else(|| WorkDir::create(Path::new(SHARED_MEMORY)), Ok)?;
+            start.config.data = self.in_memory.insert(folder).path().join(&start.config.data);
         }
         let (Start { process, incarnation, is_byzantine, .. }, dir) = (&start, &self.dir);
         let path = write_files(dir, &start)?;
@@ -289,6 +300,7 @@ impl Processes {
         }
         self.kill_all();
         self.ports.clear();
+        self.in_memory = None;
         match folder::remove(&self.dir) {
             // No replica has run on this host machine.
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),

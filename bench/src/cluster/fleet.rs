@@ -69,6 +69,8 @@ pub struct FleetSpec {
     pub loses_unsynced: bool,
     /// `fdatasync`, `buffered` or `memory`.
     pub durability: String,
+    /// The emulated disk of each replica; none if they have the real one.
+    pub disks: Vec<qlab_os::model::Disk>,
     /// Seed of the replicas' random choices.
     pub seed: u64,
     /// Whether links can be disturbed.

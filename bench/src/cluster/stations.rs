@@ -337,6 +337,7 @@ impl Stations {
             | Report::Transferred(_)
             | Report::Moment { .. }
             | Report::Witnessed(_)
+            | Report::Paused(_)
             | Report::Stolen(_)
             | Report::Took(_)
             | Report::Operations(_)

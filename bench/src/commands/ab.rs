@@ -55,9 +55,11 @@ use self::overlap::{Leads, Overlap};
 use self::programs::Version;
 use self::round::{Round, Rounds};
 use self::rule::Answer;
+use crate::cli::{Cli, Verb};
 use crate::common::cores::Cores;
 use crate::common::interrupt::Interrupt;
 use crate::common::{console, flags};
+use crate::model::DiskClusters;
 use crate::plan::{Load, System};
 
 const ROUNDS_MIN: u64 = 6;
@@ -262,6 +264,7 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
         None => format!("{}, {} rounds", args.system(), args.rounds()),
     };
     let what = format!("{how}: {} (old) against {} (new)", old.in_words(), new.in_words());
+    check_disks(args)?;
     if args.dry_run {
         check_flags(args, &new)?;
         let json = serde_json::json!({ "what": what });
@@ -299,6 +302,18 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
         console::note(format!("the run with the violation is in {}", comparison.results.keep().display()));
     }
     Ok(ExitCode::from(decision.answer.code()))
+}
+
+/// Fails if each run would calibrate an emulated disk of its own. Other mistakes in the flags are for the runs to find.
+fn check_disks(args: &AbArgs) -> anyhow::Result<()> {
+    let words = ["qlab", "run"].into_iter().chain(args.flags.iter().map(String::as_str));
+    if let Ok(Cli { verb: Some(Verb::Run(run)), .. }) = <Cli as clap::Parser>::try_parse_from(words)
+        && let Ok(plan) = run.plan()
+        && let Ok(disks) = DiskClusters::read(&plan)
+    {
+        disks.check_repeatable().map_err(anyhow::Error::msg)?;
+    }
+    Ok(())
 }
 
 /// Fails if this program would refuse the flags for `qlab run`.

@@ -252,6 +252,10 @@ pub struct CellArgs {
     /// with memory neither [default: fdatasync].
     #[arg(long, value_parser = names(Durability::VARIANTS.iter().copied()))]
     pub durability: Option<String>,
+    /// Gives each replica of a built-in system an emulated disk, which causes no real I/O: the time of a sync, such as 1ms, or the disks of a
+    /// cluster of qlab predict, by its name or its file [default: real].
+    #[arg(long, value_name = "TIME|CLUSTER,…")]
+    pub(crate) disk: Vec<String>,
     /// Size of a value in bytes, 8 to 131072, or a range such as 64-1024; larger values allow fewer keys and fewer outstanding requests [default: 256].
     #[arg(long, value_name = "BYTES,…")]
     pub value_bytes: Vec<String>,

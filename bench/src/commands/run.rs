@@ -19,11 +19,13 @@ use serde::Serialize;
 
 use super::{predict, results};
 use crate::cli::{Cli, MeasurementArgs, RunArgs, Verb};
+use crate::common::calibration::{Calibration, Parts};
 use crate::common::console::{self, print};
 use crate::common::exit;
 use crate::common::interrupt::Interrupt;
+use crate::common::work::WorkDir;
 use crate::hosts::reach;
-use crate::model::Blueprint;
+use crate::model::{Blueprint, DiskClusters};
 use crate::plan::Plan;
 use crate::run::checkpoint::Resumed;
 use crate::run::preview::{self, Preview};
@@ -132,6 +134,16 @@ fn resumed(verb: Option<Verb>, flags: &MeasurementArgs, dir: &Path) -> anyhow::R
     Ok((request, resumed))
 }
 
+/// The figures of the disk of `out`, or none.
+fn calibrate_disk(is_needed: bool, out: &Path) -> anyhow::Result<Calibration> {
+    let work = is_needed.then(|| WorkDir::create(out)).transpose()?;
+    Calibration::measure(
+        work.as_ref().map_or(out, WorkDir::path),
+        Parts { processor: false, disk: is_needed },
+    )
+    .context("cannot calibrate this host")
+}
+
 /// The ids of the arguments on the command line.
 fn typed_flags() -> Vec<String> {
     let mut command = Cli::command();
@@ -170,6 +182,13 @@ impl Request {
             Ok(hosts) => hosts,
             Err(error) => return Ok(exit::usage(format!("{error:#}"))),
         };
+        let disks = match DiskClusters::read(&plan) {
+            Ok(disks) => disks,
+            Err(reason) => return Ok(exit::usage(reason)),
+        };
+        if let (Some(_), Err(reason)) = (&resumed, disks.check_repeatable()) {
+            return Ok(exit::usage(reason));
+        }
         if flags.dry_run {
             let cluster = blueprint.as_ref().map(|it| &it.name[..]);
             let preview = Preview { plan: &plan, hosts: hosts.as_ref(), cluster, out };
@@ -178,6 +197,8 @@ impl Request {
             return Ok(ExitCode::SUCCESS);
         }
         let interrupt = Interrupt::listen()?;
+        let here = calibrate_disk(disks.need_host(), out)?;
+        disks.describe(&mut plan, &here).map_err(anyhow::Error::msg)?;
         let agents = hosts.map_or(Ok(Vec::new()), |hosts| hosts.connect(flags.wait_for_hosts, &interrupt))?;
         let mut network = reach::check(&agents, &mut plan)?;
         if let Some(resumed) = &resumed {

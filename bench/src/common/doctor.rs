@@ -4,7 +4,9 @@
 
 use std::io;
 use std::path::Path;
+use std::time::Duration;
 
+use qlab_probes::pauses::CorePauses;
 use qlab_probes::{checks, echo};
 use qlab_report::format::conditions::SYNC_NS_MIN;
 use qlab_report::format::numbers::{bytes, nanoseconds};
@@ -21,6 +23,8 @@ use crate::common::processors::{FOREIGN_SHARE_MAX, ProcessorTime};
 const CPUS_MIN: u32 = 4;
 /// An fdatasync whose 99th percentile is slower than this dominates the latency of every protocol.
 const SYNC_P99_NS_MAX: u64 = 10_000_000;
+/// Pauses during more of the time can set a 99th percentile.
+const PAUSED_SHARE_MAX: f64 = 0.01;
 /// Timer lag above this is visible in open-loop latencies.
 const TIMER_LAG_P99_NS_MAX: u64 = 500_000;
 /// A slower round trip over loopback is not caused by the network: something keeps the threads from running.
@@ -75,6 +79,7 @@ pub fn examine(data_dir: &Path) -> Diagnosis {
         offload(checks::offload_segments()),
         round_trip(echo::round_trip_ns()),
         disk_sync(&machine.filesystem, checks::fdatasync_ns(data_dir)),
+        pauses(checks::pauses_under_syncs(data_dir)),
         timer_lag(checks::timer_lag_ns()),
         free_disk(free_disk_bytes(data_dir)),
         open_files(checks::open_files_max()),
@@ -188,6 +193,23 @@ fn disk_sync(filesystem: &str, times: io::Result<Quantiles>) -> Check {
             "every protocol will wait for this disk; give qlab run an --out folder on a faster disk"
         };
         (value, !fast && !slow, advice)
+    })
+}
+
+fn pauses(found: io::Result<(Option<CorePauses>, Duration)>) -> Check {
+    Check::of("pauses under syncs", found, |(pauses, time)| {
+        let Some(pauses) = pauses else {
+            let advice = "rows cannot tell pauses from a slow system: use a kernel with CONFIG_SCHED_INFO";
+            return ("unknown".to_owned(), false, advice);
+        };
+        let share = pauses.mean_ns(|pause| pause.end - pause.start) as f64 / time.as_nanos() as f64;
+        let value = match pauses.all().map(|pause| pause.end - pause.start).max() {
+            Some(ns) => format!("{:.1} % of the time, up to {}", 100.0 * share, nanoseconds(ns as f64)),
+            None => "none".to_owned(),
+        };
+        let advice = "the machine stands still, and that sets tail latencies: measure with --disk 1ms, which needs no real \
+                      syncs, or use a host with CPUs of its own";
+        (value, share <= PAUSED_SHARE_MAX, advice)
     })
 }
 

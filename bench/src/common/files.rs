@@ -21,6 +21,13 @@ pub(crate) fn is_path(text: &str) -> bool {
     text.contains('/') || is_file(text)
 }
 
+/// A path that `file` names: from the working directory, or else from the folder of that file.
+pub(crate) fn locate(path: &str, file: &str) -> String {
+    let is_file = |path: &Path| qlab_input::path(path).is_ok_and(|path| path.is_file());
+    let beside = Path::new(file).with_file_name(path);
+    if !is_file(Path::new(path)) && is_file(&beside) { beside.display().to_string() } else { path.to_owned() }
+}
+
 /// The text of a file that the user names. The error begins with that name.
 pub(crate) fn read_file(typed: &str) -> Result<String, String> {
     text::read(&qlab_input::path(typed)?).map_err(|reason| format!("{typed}: {reason}"))

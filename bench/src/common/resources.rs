@@ -10,6 +10,8 @@ use super::cores::Cores;
 use super::machine;
 use super::ports::{self, Ports};
 
+/// The file system in memory, on which emulated disks keep their contents.
+pub(crate) const SHARED_MEMORY: &str = "/dev/shm";
 /// The share of the host machine's memory that the history of a run may take, as a divisor.
 const MEMORY_SHARE: u64 = 4;
 
@@ -20,6 +22,8 @@ pub struct Resources {
     pub memory: Option<u64>,
     /// Bytes of the disk.
     pub disk: Option<u64>,
+    /// Free bytes of the file system in memory.
+    pub shared_memory: Option<u64>,
     /// The files that the process which starts them may have open.
     pub files: Option<u64>,
     /// The ports of its range.
@@ -34,6 +38,7 @@ impl Resources {
         Self {
             memory: machine::memory_limit_bytes(),
             disk: machine::free_disk_bytes(dir).ok(),
+            shared_memory: machine::free_disk_bytes(Path::new(SHARED_MEMORY)).ok(),
             files: getrlimit(Resource::Nofile).current,
             ports: ports::range().map(Ports::count),
             cores: Cores::allowed().len() as u64,

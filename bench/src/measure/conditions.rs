@@ -6,6 +6,7 @@ use qlab_os::model::{self, SeatUsage, Usage};
 use qlab_probes::offsets::Offsets;
 use qlab_report::Interference;
 
+use super::pauses::{HostPauses, HostWatch};
 use crate::agent::{Order, Report};
 use crate::cluster::Cluster;
 use crate::common::interference::KernelCounters;
@@ -20,6 +21,7 @@ pub struct ConditionWatch {
     pub clocks: Clocks,
     /// Whether replicas or load generators run on this host machine. If not, it may be busy.
     is_used_here: bool,
+    pub(super) pauses: HostWatch,
     at_start: Option<KernelCounters>,
     interference: Interference,
     /// That of a model at the edges of the window.
@@ -31,6 +33,7 @@ pub struct Conditions {
     clocks: Readings,
     /// That of the window, on all host machines.
     pub interference: Interference,
+    pub(super) pauses: HostPauses,
     /// What each seat of a model used in the window.
     pub(super) seats: Vec<SeatUsage>,
 }
@@ -38,6 +41,8 @@ pub struct Conditions {
 impl ConditionWatch {
     /// Starts before the cluster does.
     pub fn watch(trial: &Trial<'_>) -> anyhow::Result<Self> {
+        let is_used_here = trial.model.is_none()
+            && (trial.hosts.is_empty() || trial.point.has_load() && trial.point.generator_places.is_empty());
         Ok(Self {
             clocks: Clocks::watch(
                 trial.hosts,
@@ -45,9 +50,8 @@ impl ConditionWatch {
                 &trial.point.generator_places,
                 trial.point.has_load(),
             )?,
-            is_used_here: trial.model.is_none()
-                && (trial.hosts.is_empty()
-                    || trial.point.has_load() && trial.point.generator_places.is_empty()),
+            is_used_here,
+            pauses: HostWatch::start(trial, is_used_here)?,
             at_start: None,
             interference: Interference::default(),
             usages: Vec::new(),
@@ -95,9 +99,19 @@ impl ConditionWatch {
     }
 
     /// `at_generators` is the interference on other host machines of the load generators.
-    pub fn finish(self, at_generators: Interference, clocks: Readings) -> Conditions {
+    /// A violation gets its row even if a host machine is lost now.
+    pub fn finish(
+        self,
+        at_generators: Interference,
+        clocks: Readings,
+        is_violated: bool,
+    ) -> anyhow::Result<Conditions> {
         let seats = if let [before, after] = &self.usages[..] { after.since(before) } else { Vec::new() };
-        Conditions { seats, clocks, interference: self.interference.and(at_generators) }
+        let pauses = match self.pauses.finish(|place, at_ns| clocks[&place].here(at_ns).middle_ns()) {
+            Err(_) if is_violated => HostPauses::default(),
+            pauses => pauses?,
+        };
+        Ok(Conditions { seats, clocks, pauses, interference: self.interference.and(at_generators) })
     }
 }
 

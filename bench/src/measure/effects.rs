@@ -3,6 +3,7 @@
 //! The effects of a fault are counted from its strike to the next strike that is planned after its end, or to the end of the window. [`FaultEffect`] defines them.
 //! With several groups, the time without answers is that of the worst one. The other effects are those on all together.
 
+mod normality;
 mod promptness;
 
 use std::ops::Range;
@@ -11,7 +12,7 @@ use qlab_loadgen::answers::Answers;
 use qlab_loadgen::recorder::{Recorder, Silence, Slice};
 use qlab_loadgen::window::Window;
 use qlab_report::format::quantiles::is_known;
-use qlab_report::format::recovery::{DEGRADED_SHARE, Recovery};
+use qlab_report::format::recovery::{DEGRADED_SHARE, Recovery, State};
 use qlab_report::{FaultEffect, OUTAGE, OVERLOAD_KIND};
 
 pub use self::promptness::Loop;
@@ -20,6 +21,9 @@ use crate::plan::Kind;
 
 /// Standard deviations by which chance alone may lower the number of Poisson arrivals in a slice.
 const CHANCE_DEVIATIONS: f64 = 4.0;
+
+/// A stall that begins later than this after the end of a fault is not its effect.
+const AFTERMATH_NS: u64 = 500_000_000;
 
 /// The shortest time without answers that is an outage.
 const OUTAGE_NS_MIN: u64 = 500_000_000;
@@ -55,15 +59,17 @@ pub(super) fn describe_outages(
             Some(strike) => span(strike, strikes, window),
             None => fault.at_ns.map(|at_ns| (window.start_ns + at_ns, window.end_ns)),
         };
-        let (Some(span), Some(first_ns)) = (span, first_ns) else {
+        let (Some(whole), Some(first_ns)) = (span, first_ns) else {
             continue;
         };
+        let reach_ns = reach_ns(whole, strikes);
+        let span = trace.own_span(whole, reach_ns, fault.recovered_ns);
         let (silence, is_planned) = (recorder.longest_silence(span.0, span.1), place < strikes.len());
         fault.client_ns = client_ns(&silence).filter(|_| is_planned);
-        fault.retries = Some(recorder.retries(trace.slices(span)));
+        fault.retries = Some(recorder.retries(trace.slices(whole)));
         if fault.recovered_ns.is_none() {
             fault.is_cut_off = silence.time_ns.end == span.1;
-            fault.recovered_min_ns = trace.recovered_min_ns(fault, first_ns, span);
+            fault.recovered_min_ns = trace.recovered_min_ns(fault, first_ns, span, reach_ns);
         }
     }
 }
@@ -74,6 +80,17 @@ fn span(strike: &Strike, all: &[Strike], window: Window) -> Option<(u64, u64)> {
         all.iter().filter(|other| other.fault.start >= strike.fault.end() && other.at_ns > strike.at_ns);
     let horizon_ns = later.filter_map(|other| other.at_ns).min().unwrap_or(window.end_ns);
     strike.at_ns.filter(|at_ns| window.contains(*at_ns)).map(|at_ns| (at_ns, horizon_ns))
+}
+
+/// The time until which the faults that last during a span can begin to have effects.
+fn reach_ns(span: (u64, u64), all: &[Strike]) -> u64 {
+    let struck = all.iter().filter(|strike| strike.at_ns.is_some_and(|at_ns| at_ns < span.1));
+    if struck.clone().any(|strike| strike.is_behind) {
+        return span.1;
+    }
+    let last_ns =
+        struck.filter_map(|strike| strike.at_ns.max(strike.until_ns).max(strike.caught_up_ns)).max();
+    last_ns.unwrap_or(span.0) + AFTERMATH_NS
 }
 
 /// Whole slices before the first strike; all of them if there is none.
@@ -147,22 +164,30 @@ impl<'a> Trace<'a> {
             unavailable_ns: Some(length_ns),
             // Slices are long without planned faults, so an outage can lie within two of them.
             degraded_ns: Some(self.degraded_ns(span, &shares).max(length_ns)),
-            recovered_ns: self.recovered_ns(span, &shares).map(|ns| ns.max(length_ns)),
+            recovered_ns: self
+                .recovered_ns(span, silence.end + AFTERMATH_NS, &self.states(silence.start, &shares))
+                .map(|ns| ns.max(length_ns)),
             ..FaultEffect::default()
         })
     }
 
     fn effects(&self, strikes: &[Strike]) -> Vec<FaultEffect> {
         let first_ns = strikes.iter().filter_map(|strike| strike.at_ns).min();
-        strikes
-            .iter()
-            .map(|strike| self.effect(strike, first_ns, span(strike, strikes, self.window)))
-            .collect()
+        strikes.iter().map(|strike| self.effect(strike, first_ns, strikes)).collect()
     }
 
     /// `first_ns` is the time of the first strike.
-    fn effect(&self, strike: &Strike, first_ns: Option<u64>, span: Option<(u64, u64)>) -> FaultEffect {
+    fn effect(&self, strike: &Strike, first_ns: Option<u64>, all: &[Strike]) -> FaultEffect {
+        let span = span(strike, all, self.window);
         let shares = first_ns.and_then(|first_ns| Some(self.shares(first_ns, self.usual(first_ns)?)));
+        let recovered_ns = span.and_then(|span| match strike.fault.kind {
+            Kind::Overload => self.drained_ns(span, strike.until_ns?),
+            _ => self.recovered_ns(span, reach_ns(span, all), &self.states(first_ns?, shares.as_ref()?)),
+        });
+        let unavailable_ns = span
+            .map(|span| self.own_span(span, reach_ns(span, all), recovered_ns))
+            .map(|(at_ns, until_ns)| (self.silence)(at_ns, until_ns).0)
+            .map(|it| it.end - it.start);
         let since_start = |at_ns: u64| at_ns.saturating_sub(self.window.start_ns);
         FaultEffect {
             kind: strike.fault.kind.to_string(),
@@ -175,20 +200,13 @@ impl<'a> Trace<'a> {
                 .at_ns
                 .zip(strike.until_ns)
                 .map(|(at_ns, until_ns)| self.answers.count(at_ns, until_ns)),
-            unavailable_ns: span
-                .map(|(at_ns, until_ns)| (self.silence)(at_ns, until_ns).0)
-                .map(|it| it.end - it.start),
+            unavailable_ns,
             degraded_ns: span.zip(shares.as_ref()).map(|(span, shares)| self.degraded_ns(span, shares)),
-            recovered_ns: match strike.fault.kind {
-                Kind::Overload => {
-                    span.zip(strike.until_ns).and_then(|(span, ended_ns)| self.drained_ns(span, ended_ns))
-                }
-                _ => span.zip(shares).and_then(|(span, shares)| self.recovered_ns(span, &shares)),
-            },
+            recovered_ns: recovered_ns.and(recovered_ns.max(unavailable_ns)),
             caught_up_ns: strike
                 .caught_up_ns
-                .zip(strike.at_ns)
-                .map(|(caught_up_ns, at_ns)| caught_up_ns - at_ns),
+                .zip(strike.restarted_ns.or(strike.at_ns))
+                .map(|(caught_up_ns, from_ns)| caught_up_ns.saturating_sub(from_ns)),
             p99_before_ns: span
                 .and(first_ns)
                 .and_then(|first_ns| self.p99_ns((self.window.start_ns, first_ns))),
@@ -253,23 +271,52 @@ impl<'a> Trace<'a> {
         (degraded.count() as u64 * self.slice_ns).min(span.1 - span.0)
     }
 
-    fn recovered_ns(&self, span: (u64, u64), shares: &[f64]) -> Option<u64> {
-        match Recovery::of(&shares[self.slices(span)]) {
+    /// The state of each slice. A closed loop has no backlog, and its latency follows from its throughput, of which `shares` has the course.
+    fn states(&self, first_ns: u64, shares: &[f64]) -> Vec<State> {
+        let undisturbed = whole_slices(self.window, self.slice_ns, first_ns).min(self.slices.len());
+        let states = normality::states(self.slices, undisturbed, self.slice_ns, self.kind);
+        if states.is_empty() { shares.iter().copied().map(State::of).collect() } else { states }
+    }
+
+    /// What begins after `reach_ns` undoes no recovery.
+    fn recovery(&self, span: (u64, u64), reach_ns: u64, states: &[State]) -> Recovery {
+        let mut states = states[self.slices(span)].to_vec();
+        let within_reach = self.slices((span.0, reach_ns)).len();
+        for state in states.iter_mut().skip(within_reach).skip_while(|state| **state == State::Degraded) {
+            *state = State::Impaired.min(*state);
+        }
+        Recovery::of(&states)
+    }
+
+    fn recovered_ns(&self, span: (u64, u64), reach_ns: u64, states: &[State]) -> Option<u64> {
+        match self.recovery(span, reach_ns, states) {
             Recovery::At(slice) => Some(self.since_strike_ns(span, slice)),
             Recovery::NotBefore(_) => None,
         }
     }
 
+    /// The part of a span in which a silence is due to its fault: within its reach, and until the end of the first normal slice.
+    fn own_span(&self, span: (u64, u64), reach_ns: u64, recovered_ns: Option<u64>) -> (u64, u64) {
+        let end_ns = recovered_ns.map_or(span.1, |ns| reach_ns.max(span.0 + ns + self.slice_ns));
+        (span.0, end_ns.min(span.1))
+    }
+
     /// The earliest time of a recovery that the span does not show; `None` without a usual throughput.
-    fn recovered_min_ns(&self, fault: &FaultEffect, first_ns: u64, span: (u64, u64)) -> Option<u64> {
+    fn recovered_min_ns(
+        &self,
+        fault: &FaultEffect,
+        first_ns: u64,
+        span: (u64, u64),
+        reach_ns: u64,
+    ) -> Option<u64> {
         match &fault.kind[..] {
             OUTAGE => fault.unavailable_ns,
             OVERLOAD_KIND => Some(self.since_strike_ns(span, self.slices(span).len())),
             _ => {
-                let shares = self.shares(first_ns, self.usual(first_ns)?);
+                let states = self.states(first_ns, &self.shares(first_ns, self.usual(first_ns)?));
                 let (Recovery::At(slice) | Recovery::NotBefore(slice)) =
-                    Recovery::of(&shares[self.slices(span)]);
-                Some(self.since_strike_ns(span, slice))
+                    self.recovery(span, reach_ns, &states);
+                fault.unavailable_ns.max(Some(self.since_strike_ns(span, slice)))
             }
         }
     }

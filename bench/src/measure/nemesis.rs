@@ -19,20 +19,24 @@
 //! | `roles` | the leader and the follower of a moment |
 //! | `reach` | whether a fault can have an effect |
 //! | `processes` | kills, pauses and restarts |
+//! | `catch_up` | when a restarted replica has the log of the others |
 //! | `voters` | changes of the voters |
 
+mod catch_up;
 mod processes;
 mod reach;
 mod roles;
 mod strike;
 mod voters;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
 use qlab_host::control::{Order, Status};
 use qlab_loadgen::clock::{monotonic_ns, nanoseconds};
 
+use self::catch_up::{CatchUp, Progress};
 use self::processes::Processes;
 use self::reach::Reach;
 use self::roles::Roles;
@@ -69,6 +73,12 @@ pub struct Nemesis {
     strikes: Vec<(Strike, Phase)>,
     voters: Voters,
     processes: Processes,
+    /// The longest round trip between the sites; `None` if the replicas do not tell how far their logs are.
+    catch_up_round_trip: Option<Duration>,
+    /// By the number of the kill.
+    catching_up: BTreeMap<usize, CatchUp>,
+    /// When the replicas are next asked for their logs.
+    next_question_ns: u64,
     /// What the cluster's links and disks were last given.
     disturbance: Disturbance,
 }
@@ -106,6 +116,9 @@ impl Nemesis {
                 .collect(),
             voters: Voters::first(replicas),
             processes: Processes::default(),
+            catch_up_round_trip: None,
+            catching_up: BTreeMap::new(),
+            next_question_ns: 0,
             disturbance: Disturbance::default(),
         }
     }
@@ -117,6 +130,8 @@ impl Nemesis {
         (nemesis.rotates_leader, nemesis.has_one_leader) =
             (trial.point.rotates_leader(), trial.point.has_one_leader());
         nemesis.delay = trial.control_round_trip() / 2;
+        nemesis.catch_up_round_trip =
+            trial.point.system.capabilities().instructions.then(|| trial.point.round_trip());
         nemesis.is_watched = trial.point.workload().probe().is_some() || !trial.planned_leaders().is_empty();
         for (strike, _) in &mut nemesis.strikes {
             if let (Kind::LoseSite(site), Some(placement)) = (strike.fault.kind, &trial.point.placement) {
@@ -168,7 +183,25 @@ impl Nemesis {
             }
         }
         self.note_effects();
-        Ok(self.next())
+        self.follow_restarts(cluster)?;
+        let question = (!self.catching_up.is_empty())
+            .then(|| Duration::from_nanos(self.next_question_ns.saturating_sub(monotonic_ns())));
+        Ok(self.next().into_iter().chain(question).min())
+    }
+
+    /// Notes which restarted replicas have caught up, if it is time to ask.
+    fn follow_restarts(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
+        if self.catching_up.is_empty() || monotonic_ns() < self.next_question_ns {
+            return Ok(());
+        }
+        let (groups, now_ns) = (cluster.statuses()?, reported_ns(self.delay));
+        self.next_question_ns = monotonic_ns() + nanoseconds(catch_up::INTERVAL);
+        self.catching_up.retain(|number, chase| {
+            let progress = chase.note(&groups, now_ns);
+            self.strikes[*number].0.caught_up_ns = (progress == Progress::CaughtUp).then_some(now_ns);
+            progress == Progress::Behind
+        });
+        Ok(())
     }
 
     /// Ends all faults, and waits until every killed replica serves again and a change is complete.
@@ -177,6 +210,10 @@ impl Nemesis {
         loop {
             (0..self.strikes.len()).try_for_each(|number| self.try_end(number, true, cluster))?;
             self.enforce(cluster)?;
+            // Without the load, a replica would catch up sooner.
+            for (number, _) in std::mem::take(&mut self.catching_up) {
+                self.strikes[number].0.is_behind = true;
+            }
             let is_open = |(strike, phase): &&(Strike, Phase)| *phase != Phase::Over && !is_for_good(strike);
             let Some((strike, _)) = self.strikes.iter().find(is_open) else { return Ok(()) };
             let what = if strike.fault.kind.kills() {
@@ -344,10 +381,17 @@ impl Nemesis {
             cluster.disturb(&damage.disturbance)?;
             self.disturbance = damage.disturbance;
         }
+        let ordered_ns = self.arrival_ns();
         self.processes.enforce(&damage.killed, &damage.paused, cluster)?;
-        for (strike, phase) in &mut self.strikes {
-            if *phase == Phase::Restarting && strike.victims.iter().all(|node| self.processes.is_up(*node)) {
+        for (number, (strike, phase)) in self.strikes.iter_mut().enumerate() {
+            if *phase != Phase::Restarting || strike.victims.iter().any(|node| damage.killed.contains(node)) {
+                continue;
+            }
+            strike.restarted_ns.get_or_insert(ordered_ns);
+            if strike.victims.iter().all(|node| self.processes.is_up(*node)) {
                 (strike.until_ns, *phase) = (Some(reported_ns(self.delay)), Phase::Over);
+                let chase = |time| (number, CatchUp::new(strike.victims.clone(), time + 2 * self.delay));
+                self.catching_up.extend(self.catch_up_round_trip.map(chase));
             }
         }
         Ok(())

@@ -31,7 +31,8 @@ use crate::trial::Trial;
 /// The row of one measurement.
 pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     let (point, recorder, window) = (trial.point, &measured.outcome.recorder, &measured.window);
-    let kind = point.load.rate_per_s().map_or(Loop::Closed, |_| Loop::Open);
+    let round_trip_ns = qlab_loadgen::clock::nanoseconds(point.round_trip());
+    let kind = point.load.rate_per_s().map_or(Loop::Closed, |_| Loop::Open { round_trip_ns });
     // The load of a lost site is gone, so the throughput of all sites could not recover.
     let survivors = sites::survivors(point, measured);
     let planned_faults = effects(&measured.strikes, survivors.as_ref().unwrap_or(recorder), kind);
@@ -57,6 +58,7 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     };
     let mut cell = Cell {
         interference: measured.interference,
+        pauses: measured.pauses,
         memory_peak_bytes: window.used.iter().filter_map(|used| used.memory_peak_bytes).max(),
         activity: window
             .used

@@ -6,6 +6,7 @@ mod costs;
 #[cfg(feature = "mutants")]
 mod mutants;
 mod outages;
+mod recovery;
 mod siblings;
 
 use std::collections::BTreeMap;

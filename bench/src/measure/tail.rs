@@ -15,6 +15,7 @@ use hdrhistogram::Histogram;
 use qlab_host::trace::{Passage, Trace as ReplicaTrace};
 use qlab_loadgen::trace::{Exchange, PARTS, Trace as GeneratorTrace};
 use qlab_loadgen::window::Window;
+use qlab_probes::pauses::Pause;
 use qlab_report::format::course::{Course, Mark, MarkKind, ReplicaTimes};
 use qlab_report::format::quantiles::is_known;
 use qlab_report::format::tail::{Cause, Shares, Stages, Tail};
@@ -40,6 +41,8 @@ pub struct Traced {
     pub trace: ReplicaTrace,
     /// The advantage of its clock.
     pub ahead_ns: u64,
+    /// The pauses of its host machine, by this one's clock.
+    pub pauses: Vec<Pause>,
 }
 
 /// All that is needed to explain a latency.
@@ -62,8 +65,8 @@ pub struct Traces<'a> {
     pub distances: &'a Distances,
     /// Whether a client waits for the answers of several replicas.
     pub are_answers_counted: bool,
-    /// Whether all processes run on this host machine.
-    pub is_one_host: bool,
+    /// The pauses of each load generator's host machine, by this one's clock.
+    pub generator_pauses: Vec<Vec<Pause>>,
 }
 
 /// The explanation.
@@ -180,18 +183,18 @@ impl Traces<'_> {
 
     /// What a request to one group can wait for.
     fn cluster(&self, group: &[Traced]) -> Cluster {
-        let replica = |Traced { trace, ahead_ns, .. }: &Traced| {
-            Timeline::new(trace.stalls.all().iter().chain(trace.journal_stalls.all()), *ahead_ns)
+        let replica = |Traced { trace, ahead_ns, pauses, .. }: &Traced| {
+            Timeline::new(trace.stalls.all().iter().chain(trace.journal_stalls.all()), *ahead_ns, pauses)
         };
-        let generator =
-            |trace: &GeneratorTrace| Timeline::new(trace.stalls.all().iter(), self.ahead_ns(trace));
+        let generator = |(trace, pauses): (&GeneratorTrace, &Vec<Pause>)| {
+            Timeline::new(trace.stalls.all().iter(), self.ahead_ns(trace), pauses)
+        };
         Cluster {
-            generators: self.generators.iter().map(generator).collect(),
+            generators: self.generators.iter().zip(&self.generator_pauses).map(generator).collect(),
             replicas: group.iter().map(replica).collect(),
             elections_ns: group.iter().flat_map(elections_ns).collect(),
             awaited_peers: self.awaited_peers,
             are_answers_counted: self.are_answers_counted,
-            is_one_host: self.is_one_host,
         }
     }
 

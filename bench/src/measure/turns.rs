@@ -315,9 +315,10 @@ impl Taker<'_, '_> {
     }
 
     fn attempt(&mut self, offer: Offer, notice: Duration) -> anyhow::Result<Option<Pending>> {
-        let Some((attended, taken)) = self.attend(self.deferred.duty(), Some((offer, notice)))? else {
-            return Ok(None);
-        };
+        self.watcher.pauses().resume()?;
+        let reports = self.attend(self.deferred.duty(), Some((offer, notice)))?;
+        self.watcher.pauses().rest();
+        let Some((attended, taken)) = reports else { return Ok(None) };
         let (glance, late) =
             (Glance::of(&taken), self.deferred.note_pause(attended.pause, nanoseconds(self.length)));
         let aftermath =
@@ -445,6 +446,7 @@ impl Taker<'_, '_> {
                 .for_each(|(joined, taken)| joined.add(taken, glance.length_ns, turn.deferred_ns));
             used.iter_mut().zip(&self.used).for_each(|(used, before)| *used = before.plus(used));
             self.used = used;
+            self.turns.spans.push(taken[0].recorder.window());
             self.turns.growing += usize::from(glance.has_grown);
             self.convergences.extend(converged_after);
         }

@@ -225,9 +225,11 @@ impl Facts<'_> {
     /// Whether the generator sent requests later than they were due, for reasons of its own.
     fn is_late(&self) -> bool {
         let total = self.recorder().total();
-        let quantile = if self.faults.is_empty() { 0.99 } else { 0.5 };
+        let added = self.measured.pauses.added_by_pauses_ns;
+        let (quantile, paused_ns) = if self.faults.is_empty() { (0.99, added.p99) } else { (0.5, added.p50) };
+        let explained_ns = self.gather_ns + paused_ns.unwrap_or(0);
         let [lag_ns, response_ns] = [&total.lag, &total.response]
-            .map(|times| times.value_at_quantile(quantile).saturating_sub(self.gather_ns));
+            .map(|times| times.value_at_quantile(quantile).saturating_sub(explained_ns));
         self.is_open_loop && lag_ns * 2 > response_ns
     }
 
@@ -325,6 +327,7 @@ mod tests {
         };
         Measurement {
             memory_peaks: Vec::new(),
+            pauses: Default::default(),
             leaders: Vec::new(),
             wrong_leader: None,
             prediction: None,
@@ -368,7 +371,7 @@ mod tests {
     }
 
     fn reasons(measured: &Measurement) -> Vec<Reason> {
-        let faults = effects(&measured.strikes, &measured.outcome.recorder, Loop::Open);
+        let faults = effects(&measured.strikes, &measured.outcome.recorder, Loop::Open { round_trip_ns: 0 });
         validity(&Facts { faults: &faults, ..facts(measured) }).1
     }
 

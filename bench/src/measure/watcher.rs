@@ -13,6 +13,7 @@ use super::generators::WATCH_INTERVAL;
 use super::leaders::{LeaderWatch, WrongLeader};
 use super::live::{Live, State};
 use super::nemesis::{self, Nemesis, Strike};
+use super::pauses::HostWatch;
 use super::probes::{self, Probe};
 use crate::cluster::used::Used;
 use crate::cluster::{Cluster, Instruction};
@@ -120,6 +121,10 @@ impl<'a> Watcher<'a> {
 
     pub(super) const fn clocks(&self) -> &Clocks {
         &self.condition_watch.clocks
+    }
+
+    pub(super) const fn pauses(&mut self) -> &mut HostWatch {
+        &mut self.condition_watch.pauses
     }
 
     pub(super) fn prepare(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {

@@ -37,6 +37,8 @@ pub struct Window {
 pub(crate) struct Turns {
     /// The turns of all complete cycles.
     pub(crate) all: Vec<Turn>,
+    /// The times of those that count.
+    pub(super) spans: Vec<qlab_loadgen::window::Window>,
     /// The search, if the load was `saturate`.
     pub(crate) saturation: Option<Saturation>,
     /// Operations that failed in the turns that were replaced.
@@ -76,12 +78,14 @@ pub(super) fn continuous(
     spec: &Spec,
     watcher: &mut Watcher<'_>,
 ) -> anyhow::Result<(Loaded, Window)> {
+    watcher.pauses().resume()?;
     let watch = |cluster: &mut (dyn Cluster + 'static), moment| watcher.watch(cluster, moment);
     let loaded = if trial.point.has_load() {
         drive(cluster, generators, spec, trial.interrupt, watch)?
     } else {
         idle(cluster, spec, trial.interrupt, watch)?
     };
+    watcher.pauses().rest();
     let window = Window {
         length: trial.measure(),
         used: watcher.used(),

@@ -58,14 +58,21 @@ impl Base {
 }
 
 impl Blueprint {
+    /// What names a cluster, as the end of a list.
+    pub(super) const CHOICES: &'static str = "lan, cloud, here, reference, or the path of a .toml file";
+
     /// The cluster that `--cluster` names.
     pub(crate) fn read(typed: &str) -> Result<Self, String> {
+        Self::named(typed)?
+            .ok_or_else(|| format!("--cluster: {typed:?} is not known: choose {}", Self::CHOICES))
+    }
+
+    /// `None` if the text is neither a name nor a path.
+    pub(super) fn named(typed: &str) -> Result<Option<Self>, String> {
         match qlab_input::name(typed, BUILT_IN, |(name, _)| *name) {
-            Some((name, text)) => Self::parse(name, text),
-            None if is_path(typed) => Self::parse(typed, &read_file(typed)?),
-            None => Err(format!(
-                "--cluster: {typed:?} is not known: choose lan, cloud, here, reference, or the path of a .toml file"
-            )),
+            Some((name, text)) => Self::parse(name, text).map(Some),
+            None if is_path(typed) => Self::parse(typed, &read_file(typed)?).map(Some),
+            None => Ok(None),
         }
     }
 

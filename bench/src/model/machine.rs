@@ -76,11 +76,6 @@ impl Machine {
 
     /// A line for each key that [`set`](Self::set) takes, and that is known.
     pub(super) fn lines(&self) -> String {
-        let StatedDisk { sync, sync_p99, new_block, after_rest, syncs_per_s, bytes_per_s, is_serial } =
-            self.disk;
-        let limit = |value: f64, form: fn(f64) -> String| {
-            if value.is_finite() { form(value) } else { quoted(UNLIMITED) }
-        };
         let keys = [
             ("cores", Some(self.cores.map_or(quoted("all"), |cores| cores.to_string()))),
             ("speed", Some(self.speed.to_string())),
@@ -88,15 +83,8 @@ impl Machine {
             ("flow_bandwidth", Some(limit(self.flow_bytes_per_s, link_bandwidth))),
             ("round_trip", Some(quoted_time(self.round_trip))),
             ("mtu", Some(self.mtu.to_string())),
-            ("sync", sync.map(quoted_time)),
-            ("sync_p99", sync_p99.map(quoted_time)),
-            ("sync_new_block", new_block.map(quoted_time)),
-            ("sync_after_rest", after_rest.map(quoted_time)),
-            ("syncs_per_s", syncs_per_s.map(|per_s| limit(per_s, |per_s| per_s.to_string()))),
-            ("disk_bandwidth", bytes_per_s.map(disk_bandwidth)),
-            ("disk_is_serial", is_serial.map(|it| it.to_string())),
         ];
-        keys.into_iter().filter_map(|(key, value)| Some(format!("{key} = {}\n", value?))).collect()
+        lines(keys) + &self.disk.lines()
     }
 
     pub(super) const fn link(&self) -> Link {
@@ -118,6 +106,20 @@ impl StatedDisk {
             bytes_per_s: Some(1e5 * (10.0 * per_s(DiskTime::Megabyte)).ceil()),
             is_serial: Some(true),
         }
+    }
+
+    /// A line for each of its keys that is known.
+    pub(super) fn lines(&self) -> String {
+        let Self { sync, sync_p99, new_block, after_rest, syncs_per_s, bytes_per_s, is_serial } = *self;
+        lines([
+            ("sync", sync.map(quoted_time)),
+            ("sync_p99", sync_p99.map(quoted_time)),
+            ("sync_new_block", new_block.map(quoted_time)),
+            ("sync_after_rest", after_rest.map(quoted_time)),
+            ("syncs_per_s", syncs_per_s.map(|per_s| limit(per_s, |per_s| per_s.to_string()))),
+            ("disk_bandwidth", bytes_per_s.map(disk_bandwidth)),
+            ("disk_is_serial", is_serial.map(|it| it.to_string())),
+        ])
     }
 
     /// Whether it takes figures from the disk of this host machine.
@@ -157,6 +159,14 @@ impl StatedDisk {
         let (sync, is_serial) = (with_tail(sync_ns, p99_ns), self.is_serial == Some(true));
         Disk { sync, allocation_ns, waking_ns, syncs_per_s, bytes_per_s, is_serial }
     }
+}
+
+fn lines<const N: usize>(keys: [(&str, Option<String>); N]) -> String {
+    keys.into_iter().filter_map(|(key, value)| Some(format!("{key} = {}\n", value?))).collect()
+}
+
+fn limit(value: f64, form: fn(f64) -> String) -> String {
+    if value.is_finite() { form(value) } else { quoted(UNLIMITED) }
 }
 
 pub(super) fn within<T: PartialOrd + std::fmt::Debug>(

@@ -25,6 +25,7 @@ impl Point {
         self.place()?;
         self.complete_subject(is_study)?;
         self.complete_outside()?;
+        self.complete_disk()?;
         self.check_workload()?;
         self.complete_deletions()?;
         if !self.has("faults") {

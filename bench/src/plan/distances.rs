@@ -16,7 +16,6 @@ mod regions;
 mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::time::Duration;
 
 use qlab_input::text;
@@ -24,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use toml::de::{DeTable, DeValue};
 
 pub(super) use self::names::site_name;
-use crate::common::files::{is_path, read_file, toml_fault};
+use crate::common::files::{self, is_path, read_file, toml_fault};
 
 /// The matrices inside the program, by name.
 const EMBEDDED: [(&str, &str, regions::Aliases); 3] = [
@@ -67,11 +66,11 @@ impl Distances {
 
     /// The name or path of the matrix that a plan or a cluster file names. A file that the working folder lacks may lie beside that `file`.
     pub(crate) fn locate(name_or_path: &str, file: &str) -> String {
-        let is_file = |path: &Path| qlab_input::path(path).is_ok_and(|path| path.is_file());
-        let beside = Path::new(file).with_file_name(name_or_path);
-        let is_beside =
-            Self::name(name_or_path).is_none() && !is_file(Path::new(name_or_path)) && is_file(&beside);
-        if is_beside { beside.display().to_string() } else { name_or_path.to_owned() }
+        if Self::name(name_or_path).is_some() {
+            name_or_path.to_owned()
+        } else {
+            files::locate(name_or_path, file)
+        }
     }
 
     /// The name of a matrix, or its absolute path.

@@ -23,6 +23,7 @@ use super::keys::{
 };
 use super::point::option_table;
 use super::{Plan, Point, Preset, Scalar, Subject, System};
+use crate::common::files;
 
 /// Default duration of a measurement; longer where faults last longer.
 const MEASURE_DEFAULT: Duration = Duration::from_secs(5);
@@ -130,6 +131,15 @@ impl Draft {
         for matrix in matrices.flat_map(|setting| &mut setting.values) {
             if let Scalar::Text(named) = matrix {
                 *named = super::Distances::locate(named, file);
+            }
+        }
+        let disks =
+            draft.cells.iter_mut().filter_map(|cell| cell.parameters.get_mut(super::EmulatedDisk::KEY));
+        for disk in disks.flat_map(|setting| &mut setting.values) {
+            if let Scalar::Text(named) = disk
+                && files::is_path(named)
+            {
+                *named = files::locate(named, file);
             }
         }
         Ok(draft)

@@ -11,7 +11,7 @@ use super::groups::GROUPS_MAX;
 use super::point::NOT_IN_NAMES;
 use super::preset::{key_distribution, range, value_sizes};
 use super::size::CONNECTIONS_MAX;
-use super::{Load, Machine, Point, Preset, Random, Scalar, Sites, System, TIME_MAX};
+use super::{EmulatedDisk, Load, Machine, Point, Preset, Random, Scalar, Sites, System, TIME_MAX};
 
 /// Highest number of rounds of a plan.
 pub(super) const ROUNDS_MAX: i64 = 100;
@@ -47,13 +47,14 @@ const GENERATORS_MAX: i64 = 64;
 
 impl Point {
     /// The keys of a cell besides its name and the tables of switches.
-    pub const KEYS: [&'static str; 38] = [
+    pub const KEYS: [&'static str; 39] = [
         "system",
         "program",
         "replicas",
         TOLERATE,
         "groups",
         "durability",
+        EmulatedDisk::KEY,
         "workload",
         "value_bytes",
         "read_fraction",
@@ -96,6 +97,7 @@ impl Point {
             "load" => text.parse::<Load>()?.to_string(),
             "key_distribution" => key_distribution(text)?.to_string(),
             "congestion" => congestion(text)?.name().to_owned(),
+            EmulatedDisk::KEY => EmulatedDisk::normal(text)?,
             "faults" => text.split_whitespace().collect(),
             "value_bytes" if range(text).is_some() => value_sizes(value)?.to_string(),
             "workload" => Preset::read(text)?.name,
@@ -121,6 +123,7 @@ impl Point {
             "groups" => self.groups = value.whole((1, GROUPS_MAX))?,
             "slo" => self.slo = value.word()?,
             "durability" => self.durability = durability(value)?,
+            EmulatedDisk::KEY => self.disk = EmulatedDisk::read(&value.to_string())?,
             "program" => self.program = Some(value.word()?),
             "workload" => self.preset = Some(Preset::read(&value.word::<String>()?)?),
             "value_bytes" => self.values = value_sizes(value)?,

@@ -7,6 +7,7 @@ use qlab_loadgen::keys::KeyDistribution;
 use qlab_loadgen::mix::Mix;
 use qlab_loadgen::values::ValueSizes;
 use qlab_node::entry::{Configured, Entry, Variant};
+use qlab_os::model::Disk;
 use qlab_report::analysis::objective::Objective;
 use qlab_report::format::cell::{OBJECTIVE, ROTATING_ROLES, UNKNOWN_DURABILITY};
 use qlab_report::format::congestion::CONGESTION;
@@ -20,7 +21,8 @@ use qlab_transport::Congestion;
 use super::Random;
 use super::scalar::option_value;
 use super::{
-    Fault, Kind, Load, Machine, Placement, Preset, Running, Scalar, Schedule, Sites, Slo, Subject, System,
+    EmulatedDisk, Fault, Kind, Load, Machine, Placement, Preset, Running, Scalar, Schedule, Sites, Slo,
+    Subject, System,
 };
 use crate::registry::Registry;
 
@@ -51,6 +53,10 @@ pub struct Point {
     pub groups: u16,
     /// What an acknowledged write survives.
     pub durability: Durability,
+    /// `None` for the real disk.
+    pub(crate) disk: Option<EmulatedDisk>,
+    /// The times and limits of that disk for each replica, once a run has read or calibrated them.
+    pub(crate) disks: Vec<Disk>,
     /// The workload that the plan names. Its parameters are in the other fields.
     pub preset: Option<Preset>,
     /// Bytes of the values.
@@ -187,6 +193,8 @@ impl Point {
             replicas: REPLICAS_UNSET,
             groups: 1,
             durability: Durability::Fdatasync,
+            disk: None,
+            disks: Vec::new(),
             preset: None,
             values: ValueSizes::fixed(256).expect("256 is a valid size"),
             mix: Mix::reads(0.0).expect("0 is a share"),
@@ -300,6 +308,7 @@ impl Point {
             (ROTATING_ROLES.0, self.rotates_leader().then(|| ROTATING_ROLES.1.to_owned())),
             (GROUPS, (self.groups > 1).then(|| self.groups.to_string())),
             (NO_COMMON_ORDER.0, (self.groups > 1).then(|| NO_COMMON_ORDER.1.to_owned())),
+            (EmulatedDisk::KEY, self.disk.as_ref().map(|disk| as_one_word(&disk.to_string()))),
             ("workload", self.preset.as_ref().map(|preset| as_one_word(&preset.name))),
             (
                 CONGESTION,

@@ -21,6 +21,8 @@ use strum::VariantArray;
 
 /// Where an operation without an answer sorts among response times: after the longest that can be recorded.
 const UNANSWERED_NS: u64 = 2 * LATENCY_NS_MAX;
+/// Follows a latency that misses its bound. The bound is not shown to be kept, so it is a miss all the same.
+const BY_PAUSES: &str = ", which pauses of the machine have set";
 /// The operations whose response times a term can bound, each with the word before its quantile.
 const SCOPES: [Scope; 3] =
     [("read", &[Class::Read]), ("write", &[Class::Write, Class::ReadModifyWrite]), ("", Class::VARIANTS)];
@@ -165,6 +167,9 @@ fn latency_miss(objective: Objective, record: &ClassRecord, cell: &Cell) -> Opti
         UNANSWERED_NS.. => Some(unanswered(failed, all)),
         ns if ns <= objective.limit_ns() => None,
         ns if quantile_ns.is_none() => Some(too_few(&nanoseconds(ns as f64))),
+        ns if failed == 0 && Quantity::named(&objective.quantile()).is_some_and(|it| it.is_paused(cell)) => {
+            Some(format!("it is {}{BY_PAUSES}", nanoseconds(ns as f64)))
+        }
         ns if failed == 0 => Some(format!("it is {}", nanoseconds(ns as f64))),
         ns => {
             Some(format!("it is {}, with {failed} failed operations as the slowest", nanoseconds(ns as f64)))
@@ -182,7 +187,10 @@ fn figure_miss(quantity: &Quantity, cell: &Cell, term: &Term) -> Option<String> 
         (Some(value), _) if quantity.lower_bound(cell).is_some() => {
             Some(format!("it is at least {}: the system did not recover", quantity.form()(value)))
         }
-        (Some(value), _) => term.beyond(value).map(|value| format!("it is {value}")),
+        (Some(value), _) => {
+            let cause = if quantity.is_paused(cell) { BY_PAUSES } else { "" };
+            term.beyond(value).map(|value| format!("it is {value}{cause}"))
+        }
         (None, Some(longest)) => term.beyond(longest).map(|longest| too_few(&longest)),
         // That is not the system's miss. The run reports the fault as not tested.
         (None, None) if quantity.is_of_faults() && cell.missed_faults() > 0 => None,

@@ -14,7 +14,7 @@ use super::{BETWEEN_NODES, Sites};
 use crate::registry::Registry;
 
 /// The parameters that every system has.
-const COMMON_KEYS: [&str; 6] = ["system", "replicas", "tolerate", "durability", "expected", "slo"];
+const COMMON_KEYS: [&str; 7] = ["system", "replicas", "tolerate", "durability", "disk", "expected", "slo"];
 
 /// What the laboratory can do with a cluster, besides loading it, and killing and pausing the replicas that it has started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -135,7 +135,7 @@ impl Measurer for Clusters<'_> {
             let live = Live::new(&results.progress, &step, self.is_live, point.generators);
             let measured = measure::measure(&trial, &spec, live).with_context(|| step.clone());
             let is_violated = measured.as_ref().is_ok_and(|it| it.judgement.verdict == Verdict::Violated);
-            if let Some(time) = sentinel.and_then(|sentinel| sentinel.standstill()) {
+            if let Some(time) = sentinel.and_then(|mut sentinel| sentinel.standstill()) {
                 let suspended =
                     format!("{step}: qlab stood still for {}", nanoseconds(time.as_nanos() as f64));
                 if repeats > 0 && !is_violated && !self.interrupt.is_requested() {

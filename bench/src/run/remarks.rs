@@ -76,7 +76,9 @@ pub fn of_machine(machine: &Machine, probed: &Probed, plan: &Plan, has_journals:
              sudo sysctl -w net.core.rmem_max={wanted} net.core.wmem_max={wanted}"
         )
     });
-    let is_synced_here = |point: &Point| point.durability == Durability::Fdatasync && point.running.is_none();
+    let is_synced_here = |point: &Point| {
+        point.durability == Durability::Fdatasync && point.has_real_disk() && point.running.is_none()
+    };
     let syncs = has_journals && plan.points.iter().any(is_synced_here);
     let skips_syncs = probed.skips_syncs() || IN_MEMORY.contains(&&machine.filesystem[..]);
     let filesystem = (syncs && skips_syncs).then(|| {

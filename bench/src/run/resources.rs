@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{bail, ensure};
-use qlab_report::Durability;
 use qlab_report::format::numbers::bytes;
 
 use crate::common::resources::Resources;
@@ -41,12 +40,13 @@ pub(super) fn sittings(
     let fits = |sitting: &[usize]| {
         let fits_on = |(machine, resources): (usize, &Resources)| {
             let (mut replicas_bytes, mut histories_bytes, mut processes, mut further) = (0, 0, 0, 0);
-            let mut of_loads = 0;
+            let (mut of_loads, mut journals_bytes) = (0, 0);
             for point in sitting.iter().chain([&floor]).map(|place| points[*place]) {
                 let (replica_bytes, history_bytes) = plan.resident_bytes(point);
                 let replicas =
                     if machines.len() == 1 { point.processes().into() } else { u64::from(machine > 0) };
                 replicas_bytes += replicas * replica_bytes;
+                journals_bytes += if point.has_real_disk() { replicas * replica_bytes } else { 0 };
                 processes += replicas * u64::from(point.groups);
                 further += replicas * u64::from(point.groups - 1);
                 of_loads += load_ports(point, machine);
@@ -56,7 +56,7 @@ pub(super) fn sittings(
                 available.is_none_or(|available| available / SITTING_SHARE >= needed)
             };
             has(resources.memory, replicas_bytes + histories_bytes)
-                && has(resources.disk, replicas_bytes)
+                && has(resources.disk, journals_bytes)
                 && further <= FURTHER_PROCESSES_PER_CORE * resources.cores
                 && resources.files.is_none_or(|files| files >= OTHER_FILES + FILES_PER_PROCESS * processes)
                 && resources.ports.is_none_or(|ports| ports >= OTHER_PORTS + processes + of_loads)
@@ -126,12 +126,7 @@ fn check_groups(plan: &Plan, point: &Point, has: Resources, replicas: u64, who: 
         let in_full: fn(u64) -> String = |it| it.to_string();
         let needs = [
             (replicas * (state_bytes + plan.log_bytes(&point)), has.memory, "of memory", in_bytes),
-            (
-                reserved_bytes,
-                has.disk.filter(|_| point.durability != Durability::Memory),
-                "of free disk",
-                in_bytes,
-            ),
+            (reserved_bytes, has.disk.filter(|_| point.has_real_disk()), "of free disk", in_bytes),
             (OTHER_FILES + FILES_PER_PROCESS * processes, has.files, "open files (ulimit -n)", in_full),
             (OTHER_PORTS + processes, has.ports, "ports (--ports)", in_full),
         ];
@@ -176,8 +171,25 @@ fn check_resources(
         );
         Ok(())
     };
-    check("memory", resources.memory, |_| true, Plan::least_log_bytes)?;
-    check("free disk", resources.disk, |point| point.durability != Durability::Memory, Plan::journal_bytes)
+    check(
+        "memory",
+        resources.memory,
+        |_| true,
+        |plan, point| plan.least_log_bytes(point) + in_memory_bytes(plan, point),
+    )?;
+    check(
+        "free space in /dev/shm",
+        resources.shared_memory,
+        |point| point.has_journal_in_memory(),
+        Plan::journal_bytes,
+    )?;
+    check("free disk", resources.disk, |point| point.has_real_disk(), Plan::journal_bytes)
+}
+
+/// About the memory that the emulated disk of a replica takes.
+fn in_memory_bytes(plan: &Plan, point: &Point) -> u64 {
+    let state_bytes = point.needed_bytes() / u64::from(point.processes());
+    if point.has_journal_in_memory() { state_bytes + plan.journal_bytes(point) } else { 0 }
 }
 
 #[cfg(test)]
@@ -185,7 +197,26 @@ mod tests {
     use super::*;
     use crate::plan::{Draft, Scalar};
 
-    const UNLIMITED: Resources = Resources { memory: None, disk: None, files: None, ports: None, cores: 2 };
+    const UNLIMITED: Resources =
+        Resources { memory: None, disk: None, shared_memory: None, files: None, ports: None, cores: 2 };
+
+    #[test]
+    fn an_emulated_disk_that_keeps_its_contents_counts_against_memory_and_none_against_the_disk() {
+        let refusal = |cell: &str, has| {
+            let plan =
+                crate::plan::tests::plan(&format!("system = 'raft'\nkeys = 1\nload = 'open:1'\n{cell}"))
+                    .unwrap();
+            check_resources(&plan, has, Point::started_replicas, "but it")
+                .err()
+                .map(|error| error.to_string())
+        };
+        let (little, restarts) = (Some(100 << 20), "disk = '1ms'\nfaults = 'kill-all@1s/1s'");
+        let scarce = Resources { memory: little, disk: little, shared_memory: little, ..UNLIMITED };
+        assert!(refusal("", scarce).unwrap().contains("of free disk"));
+        assert_eq!(refusal("disk = '1ms'", scarce), None);
+        assert!(refusal(restarts, scarce).unwrap().contains("of memory"));
+        assert!(refusal(restarts, Resources { memory: None, ..scarce }).unwrap().contains("/dev/shm"));
+    }
 
     #[test]
     fn too_many_groups_are_refused_with_the_highest_number_that_fits() {

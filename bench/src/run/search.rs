@@ -203,13 +203,15 @@ impl Search {
                 | Obstacle::Errors
                 | Obstacle::Latency
                 | Obstacle::HostMachine
+                | Obstacle::Pauses
                 | Obstacle::Visibility,
             ) if self.tries_twice && !self.again && answered >= CLEAR_FAILURE => {
                 self.again = true;
             }
             Some(obstacle) => {
                 let climbs = self.passed.is_some() && self.failed.is_none() && answered >= CLEAR_FAILURE;
-                let is_late = matches!(obstacle, Obstacle::Latency | Obstacle::HostMachine);
+                let is_late =
+                    matches!(obstacle, Obstacle::Latency | Obstacle::HostMachine | Obstacle::Pauses);
                 let may_recover =
                     !self.is_gentle && self.first == FIRST && climbs && is_late && step + CLIMB < self.end;
                 self.beyond = may_recover.then_some(step + CLIMB);
@@ -226,7 +228,10 @@ impl Search {
     /// gap to the lowest rate that was not answered.
     fn look_above(&mut self, step: usize, obstacle: Obstacle, answered: f64) {
         // Answers that come in bursts can also make the throughput unsteady.
-        let is_late = matches!(obstacle, Obstacle::Latency | Obstacle::HostMachine | Obstacle::Goodput);
+        let is_late = matches!(
+            obstacle,
+            Obstacle::Latency | Obstacle::HostMachine | Obstacle::Pauses | Obstacle::Goodput
+        );
         if is_late && answered >= CLEAR_FAILURE {
             self.late = self.late.max(Some(step));
         } else {

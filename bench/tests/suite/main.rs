@@ -9,6 +9,7 @@ mod book;
 mod builds;
 mod check;
 mod connections;
+mod disks;
 mod documents;
 mod ended;
 mod eventual;
@@ -24,6 +25,7 @@ mod limits;
 mod locks;
 mod netns;
 mod page;
+mod pauses;
 mod peers;
 mod predict;
 mod products;
@@ -90,6 +92,7 @@ fn cluster(system: &str, replicas: u16, dir: &TempDir) -> FleetSpec {
         groups: 1,
         spreads_leaders: false,
         durability: "memory".into(),
+        disks: Vec::new(),
         seed: 11,
         spares: 0,
         loses_unsynced: false,
@@ -234,13 +237,15 @@ fn processes_of(dir: &Path) -> usize {
     processes(dir).count()
 }
 
+fn is_replica(process: &Path) -> bool {
+    fs::read_to_string(process.join("cmdline")).unwrap_or_default().contains("\0replica\0")
+}
+
 /// Waits for a replica under `dir`, and returns its folder in `/proc`. A count of processes would also take the shells of a launcher.
 fn await_replica(dir: &Path) -> PathBuf {
-    let is_replica =
-        |it: &PathBuf| fs::read_to_string(it.join("cmdline")).unwrap_or_default().contains("\0replica\0");
     let mut replica = None;
     wait_until("a replica", || {
-        replica = processes(dir).find(is_replica);
+        replica = processes(dir).find(|it| is_replica(it));
         replica.is_some()
     });
     replica.unwrap()

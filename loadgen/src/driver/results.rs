@@ -98,6 +98,7 @@ impl Results {
         } else {
             self.counters.completed += 1;
             self.recorder.answered(op.class, times(op, now_ns), end == End::Mismatch);
+            self.trace.completed(self.counters.completed, times(op, now_ns));
             if self.groups != Groups::ONE {
                 self.recorder.completed_in(self.groups.of_key(op.key), now_ns);
             }

@@ -133,7 +133,6 @@ impl<T: Target> Shell<T> {
     pub(super) async fn wake_at(&mut self, wake_ns: u64) -> Result<(), RunError> {
         // A target that always has events must not starve signals and timers.
         tokio::task::coop::consume_budget().await;
-        let due_ns = wake_ns.max(self.now_ns);
         let released = async {
             match self.shared_loop.as_ref().zip(self.driver.awaited_position()) {
                 Some((shared_loop, position)) => shared_loop.wait_for(self.generator, position).await,
@@ -149,8 +148,7 @@ impl<T: Target> Shell<T> {
         // The clock is read after the frames have arrived: an operation must not seem to end before its effect can have been
         // seen.
         self.now_ns = monotonic_ns();
-        let (late_ns, waited_ns) = (self.now_ns.saturating_sub(due_ns), self.waits.take_ns(self.now_ns));
-        self.driver.trace().woke(late_ns, waited_ns, self.now_ns);
+        self.driver.trace().waited(self.waits.take_ns(self.now_ns), self.now_ns);
         for event in self.events.drain(..) {
             match event {
                 Event::Up { link } => self.driver.link_up(link),

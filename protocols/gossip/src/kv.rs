@@ -47,6 +47,7 @@
 //! | `requests` | client requests |
 //! | [`objects`] | sets and counters, whose deltas are registers |
 //! | `exchange`, `peer` | sending and receiving feeds |
+//! | `pacing` | the part of the exchanges that one burst does |
 //! | `pulls` | requests for exchanges that wait for a long one |
 //! | `throttle` | client writes that wait for a slow peer |
 //! | `tombstones` | removal of tombstones |
@@ -65,6 +66,7 @@ mod feed;
 mod journal;
 pub mod message;
 pub mod objects;
+mod pacing;
 mod peer;
 mod pulls;
 pub mod record;
@@ -92,6 +94,7 @@ pub use self::write::Write;
 use self::feed::Position;
 use self::journal::Journal;
 use self::objects::Objects;
+use self::pacing::{Pacing, WAITS_PER_ROUND};
 use self::peer::Peer;
 use self::pulls::Pulls;
 use self::registers::Registers;
@@ -124,6 +127,7 @@ pub struct GossipStore {
     /// By replica number; the place of this replica is not used.
     peers: Vec<Peer>,
     pulls: Pulls,
+    pacing: Pacing,
     /// Messages that wait for the records of this burst.
     outbox: Vec<(NodeId, Message)>,
 
@@ -188,8 +192,13 @@ impl Protocol for GossipStore {
 
     fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
         self.release_throttled(now, effects);
+        let peers = self.seat.peers().len();
+        while let Some((from, deltas)) = self.pacing.next_batch(now, peers) {
+            self.on_deltas(now, from, &deltas, effects);
+        }
         self.continue_pulls(now);
-        self.continue_exchanges();
+        let burst_bytes = self.pacing.end_burst(peers);
+        self.continue_exchanges(burst_bytes);
         self.record_changes(effects);
         for ((session, sequence), body) in self.late_reads.drain(..) {
             effects.reply(session, sequence, body);
@@ -200,7 +209,7 @@ impl Protocol for GossipStore {
     }
 
     fn deadline(&self) -> Option<Time> {
-        if self.peers.iter().any(|peer| peer.may_send(&self.config)) {
+        if self.pacing.waiting() > 0 || self.peers.iter().any(|peer| peer.may_send(&self.config)) {
             return Some(Time::default());
         }
         Some(
@@ -231,7 +240,7 @@ impl Protocol for GossipStore {
     fn content(&self) -> Option<Content> {
         Some(Content {
             ranges: vec![(0, self.registers.content() ^ self.objects.content())],
-            in_transit: self.throttle.len() as u64,
+            in_transit: (self.throttle.len() + self.pacing.waiting()) as u64,
         })
     }
 
@@ -274,7 +283,9 @@ impl GossipStore {
                 return is_valid;
             }
             Message::Round { digest, pulls, offer } => self.on_round(now, from, &digest, pulls, offer),
-            Message::Deltas(deltas) => self.on_deltas(now, from, &deltas, effects),
+            Message::Deltas(deltas) => {
+                self.pacing.add(now + self.config.node.round_interval / WAITS_PER_ROUND, from, deltas)
+            }
             Message::Received { digest, gap } => self.on_received(now, from, &digest, gap),
         }
         true

@@ -99,6 +99,7 @@ mod tests {
 
     fn config(node: u16, replicas: &[Identity], client: &Identity) -> Config {
         Config {
+            emulated_disk: None,
             cluster: "keys".into(),
             node,
             system: Pbft::NAME.into(),

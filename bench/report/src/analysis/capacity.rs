@@ -41,6 +41,8 @@ pub enum Obstacle {
     Latency,
     /// It did, but the load generator itself had to wait for the host machine, so the system may reach a higher rate.
     HostMachine,
+    /// It did only through pauses of a host machine, so the system may reach a higher rate.
+    Pauses,
     /// The time until writes were visible exceeded its bound, or grew.
     Visibility,
 }
@@ -50,6 +52,11 @@ impl Obstacle {
     pub fn of(cell: &Cell, objective: Objective) -> Option<Self> {
         let has = |reason| cell.reasons.contains(&reason);
         let is_late = objective.measured_ns(cell).is_none_or(|ns| ns > objective.limit_ns());
+        let is_late_by_pauses = objective
+            .measured_ns(cell)
+            .zip(cell.pauses.added_by_pauses_ns.objective)
+            .is_some_and(|(ns, added_ns)| is_late && ns.saturating_sub(added_ns) <= objective.limit_ns());
+        let falls_behind = has(Reason::FallsBehind) || visible_p99_ns(cell) > Some(objective.visible_ns());
         let checks = [
             (cell.verdict == Verdict::Violated, Self::Verdict),
             (!cell.verdict.holds(), Self::Unchecked),
@@ -58,19 +65,18 @@ impl Obstacle {
                 has(Reason::Errors) || cell.failed() > 0 && !objective.tolerates(cell.failed_share()),
                 Self::Errors,
             ),
+            // A backlog that is within the objective without them is theirs too.
+            (is_late_by_pauses && !falls_behind && !has(Reason::Stopped), Self::Pauses),
             (has(Reason::NotSteady) || has(Reason::Stopped), Self::Goodput),
             (is_late, if has(Reason::LateSend) { Self::HostMachine } else { Self::Latency }),
-            (
-                has(Reason::FallsBehind) || visible_p99_ns(cell) > Some(objective.visible_ns()),
-                Self::Visibility,
-            ),
+            (falls_behind, Self::Visibility),
         ];
         checks.into_iter().find(|(fails, _)| *fails).map(|(_, obstacle)| obstacle)
     }
 
     /// Whether the system itself did not keep up with the load.
     const fn is_of_system(self) -> bool {
-        !matches!(self, Self::Unchecked | Self::Generator | Self::HostMachine)
+        !matches!(self, Self::Unchecked | Self::Generator | Self::HostMachine | Self::Pauses)
     }
 }
 
@@ -432,6 +438,20 @@ mod tests {
         assert_eq!(layout.rows[0][4].value, "p99 30 ms, sent late");
         assert!(layout.caption.contains("sent late: "), "{}", layout.caption);
         assert!(crate::tables::capacity::layout(&View::of(&[cell_of("raft", 1, 1.0)])).is_none());
+    }
+
+    #[test]
+    fn a_rate_that_fails_only_through_pauses_makes_the_capacity_a_lower_bound() {
+        let search = |added_ms: u64| {
+            let mut failed = at(1_000.0, 30);
+            failed.pauses.added_by_pauses_ns.objective = Some(added_ms * 1_000_000);
+            let rounds = [1, 2].map(|round| [at(500.0, 3), failed.clone()].map(|it| Cell { round, ..it }));
+            rounds.concat()
+        };
+        let (paused, slow) = (search(25), search(15));
+        assert_eq!([&paused, &slow].map(|it| capacities(it)[0].interval()), ["≥ 500", "500–1k"]);
+        assert_eq!([&paused, &slow].map(|it| capacities(it)[0].estimate().is_some()), [false, true]);
+        assert_eq!(layout(&View::of(&paused)).unwrap().rows[0][4].value, "p99 30 ms (paused)");
     }
 
     #[test]

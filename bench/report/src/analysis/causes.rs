@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::Cell;
 use crate::View;
-use crate::analysis::rows::order;
+use crate::analysis::{doubt::Doubt, quantity::Quantity, rows::order};
 use crate::format::{numbers::nanoseconds, tail::Cause};
 
 /// A p99 of at least so many medians gets a sentence.
@@ -25,7 +25,8 @@ pub(crate) fn rounds<'a>(view: &View<'a>) -> Vec<Vec<&'a Cell>> {
 /// Closed loops have none: their tables show no latency.
 pub(crate) fn sentences(view: &View<'_>) -> String {
     let sentence = |(cell, causes): (&Cell, String)| {
-        let p99 = nanoseconds(cell.response_ns.p99? as f64);
+        let p99 =
+            nanoseconds(cell.response_ns.p99? as f64) + &Doubt::of_figure(Quantity::P99, &[cell]).remark();
         Some(format!("{} {}: p99 {p99}: {causes}\n", cell.system, cell.cell))
     };
     rounds(view).into_iter().filter_map(causes).filter_map(sentence).collect()
@@ -59,14 +60,14 @@ mod tests {
             tail: Some(Tail { shares: Shares::of(times_ns), ..tail() }),
             ..searched(1_000.0, p99_ms)
         };
-        let rounds = [row(90, [0, 1, 0, 0, 0, 0, 0]), row(35, [82, 8, 10, 0, 0, 0, 0]), row(2, [1; 7])];
+        let rounds = [row(90, [0, 1, 0, 0, 0, 0, 0, 0]), row(35, [82, 8, 10, 0, 0, 0, 0, 0]), row(2, [1; 8])];
         assert_eq!(
             sentences(&View::of(&rounds)),
             "raft capacity/load=open:1000: p99 35 ms: 82 % of it in journal syncs\n"
         );
-        let divided = sentences(&View::of(&[row(35, [40, 0, 0, 50, 0, 0, 10])]));
+        let divided = sentences(&View::of(&[row(35, [40, 0, 0, 50, 0, 0, 10, 0])]));
         assert!(divided.ends_with("50 % of it in snapshots, 40 % in journal syncs\n"), "{divided}");
-        let mut even = row(1, [1; 7]);
+        let mut even = row(1, [1; 8]);
         even.response_ns.p50 = Some(300_000);
         assert_eq!(sentences(&View::of(&[even])), "");
     }

@@ -13,12 +13,13 @@
 //! if the ranges of four or more rounds do not overlap, which does not decide the exit code.
 //!
 //! Failures, times that timers make, and figures without a base are held against the change of the run's floors: see `host`. What could
-//! not be tested is in `gaps`.
+//! not be tested is in `gaps`. A round whose quantile `pauses` have set has no value of it.
 
 mod base;
 mod gaps;
 mod host;
 mod omission;
+mod pauses;
 mod peers;
 pub(crate) mod shift;
 mod turns;
@@ -39,7 +40,7 @@ use crate::analysis::{
     rows::order,
 };
 use crate::format::network::{Hardware, Network};
-use crate::format::origin::Origin;
+use crate::format::{metrics::RECOVERED, origin::Origin, recovery::FORMAT_WITH_BACKLOG};
 use crate::{
     Cell, Manifest, Run,
     spread::Spread,
@@ -245,7 +246,8 @@ fn figures_of(cell: &Cell, search: Option<&Search<'_>>) -> BTreeMap<Quantity, f6
     }
     // A capacity with only one known end may be any higher rate.
     let known = Quantity::compared(search.and_then(Search::end).unwrap_or(cell), search.is_some())
-        .filter(|it| !it.is_capacity() || cell.offered_per_s.is_some());
+        .filter(|it| !it.is_capacity() || cell.offered_per_s.is_some())
+        .filter(|it| !it.is_paused(cell));
     let all = known.filter_map(|it| {
         search.map_or_else(|| it.of(cell), |search| it.of_search(search)).map(|value| (it, value))
     });
@@ -308,6 +310,10 @@ pub(crate) fn between(runs: [&Measured<'_>; 2], threshold: Option<f64>) -> Resul
     let mut conditions = controls(&figures, &same);
     conditions.extend(changed.iter().map(|product| format!("{product}: its versions differ or are unknown")));
     conditions.extend(turns::changed_method(runs));
+    conditions.extend(pauses::sentence(runs));
+    conditions.extend(
+        has_other_recovery(runs).then(|| "the meaning of \"recovered\", which is not compared".to_owned()),
+    );
     let ([old, new], origins) = (runs.map(Measured::hardware), runs.map(|run| Origin::of(&run.cells)));
     let are_measured = origins.iter().all(|origin| *origin == Origin::Measured);
     if are_measured && old.manifest.machine.cores.min(new.manifest.machine.cores) > 0 {
@@ -329,14 +335,20 @@ fn figures(runs: [&Measured<'_>; 2], same: &[&str], changed: &[&str]) -> (Vec<Fi
         let count = figures.len();
         let reason = difference(side(own), runs).or_else(|| {
             let base = base(own, runs, setting.as_deref(), same, changed);
-            figures.extend(
-                runs[0].quantities(side(own)).into_iter().filter_map(|it| Figure::of(own, base, it, runs)),
-            );
+            let mut quantities = runs[0].quantities(side(own));
+            quantities.retain(|it| it.metric() != RECOVERED || !has_other_recovery(runs));
+            figures.extend(quantities.into_iter().filter_map(|it| Figure::of(own, base, it, runs)));
             (figures.len() == count).then(|| gaps::without_figures(side(own), runs))
         });
         reason.into_iter().for_each(|reason| left_out.add(reason, side(own)));
     }
     (figures, left_out.sentences())
+}
+
+/// Whether both runs have faults, and only one has waited for the backlog before it counted a recovery.
+fn has_other_recovery(runs: [&Measured<'_>; 2]) -> bool {
+    let [before, after] = runs.map(|run| run.manifest.format >= FORMAT_WITH_BACKLOG);
+    before != after && runs.iter().all(|run| run.cells.iter().any(|cell| cell.fault_schedule.is_some()))
 }
 
 impl Figure {

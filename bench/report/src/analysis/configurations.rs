@@ -235,7 +235,7 @@ impl<'a> Configuration<'a> {
         let throughput =
             self.closed.as_ref().and_then(|it| it.range(Quantity::THROUGHPUT)).map(|it| it.median);
         let capacity = self.capacity.as_ref().map(Capacity::estimated_per_s);
-        let p50 = self.open.as_ref().and_then(|it| it.range(Quantity::P50)).map(|it| -it.median);
+        let p50 = self.open.as_ref().and_then(Row::ranked_p50).map(|it| -it.median);
         throughput.or(capacity).or(p50).unwrap_or(f64::MIN)
     }
 

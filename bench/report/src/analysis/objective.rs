@@ -48,6 +48,11 @@ impl Objective {
         self.limit_ns
     }
 
+    /// The share of the operations that must keep the limit.
+    pub const fn share(self) -> f64 {
+        self.per_million as f64 / MILLION as f64
+    }
+
     /// The longest 99th percentile of the time until a write is visible, in nanoseconds.
     pub fn visible_ns(self) -> u64 {
         self.visible_ns.unwrap_or(VISIBLE_NS_DEFAULT.max(self.limit_ns))
@@ -61,7 +66,7 @@ impl Objective {
     /// The quantile that the objective limits, of response times that count as `samples`; `None` if they are too few.
     pub fn quantile_of(self, responses: &Histogram<u64>, samples: u64) -> Option<u64> {
         let is_known = samples.saturating_mul(MILLION - self.per_million) >= SAMPLES_BEYOND_MIN * MILLION;
-        is_known.then(|| histograms::value_at_quantile(responses, self.per_million as f64 / MILLION as f64))
+        is_known.then(|| histograms::value_at_quantile(responses, self.share()))
     }
 
     /// The response time that the objective limits. If there were too few operations for the quantile, it is the longest one: no quantile
@@ -79,7 +84,7 @@ impl Objective {
     }
 
     /// The name of the quantile: `p99`.
-    pub(crate) fn quantile(self) -> String {
+    pub fn quantile(self) -> String {
         format!("p{}", self.per_million as f64 / 10_000.0)
     }
 }

@@ -58,6 +58,7 @@ const PARAMETERS: &[Parameter] = &[
     Parameter { metric: metrics::REPLICA_SITES, read: switch, caption: |it| format!("replicas at {it}") },
     Parameter { metric: metrics::CLIENT_SITE, read: switch, caption: |it| format!("clients at {it}") },
     Parameter { metric: metrics::DISTANCES, read: switch, caption: |it| format!("distances of {it}") },
+    Parameter { metric: metrics::DISK, read: switch, caption: |it| format!("emulated disks of {it}") },
     Parameter { metric: metrics::SWITCHES, read: |cell, _| switches(cell), caption: |it| it },
 ];
 
@@ -76,10 +77,12 @@ pub(crate) fn varying(cells: &[&Cell]) -> Vec<&'static Parameter> {
 /// The parameters that all these cells share, in words: `values of 256 B, 0 % reads, 10k keys`.
 pub(crate) fn shared_parameters<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> String {
     let cells: Vec<&Cell> = cells.into_iter().collect();
+    let has_various_disks = varying(&cells).iter().any(|parameter| parameter.metric == metrics::DISK);
     PARAMETERS
         .iter()
         .filter(|parameter| parameter.is_shared(&cells))
         .filter_map(|parameter| parameter.in_words(cells.first()?))
+        .chain(has_various_disks.then(|| "disks emulated unless real".to_owned()))
         .chain(cells.iter().any(|cell| cell.rotates_leader()).then(|| ON_ROTATION.to_owned()))
         .collect::<Vec<_>>()
         .join(", ")

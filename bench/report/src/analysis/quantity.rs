@@ -18,6 +18,7 @@ use crate::format::{
     latencies::Times,
     metrics::{CPU, Metric, Unit},
     numbers::{Z_95, nanoseconds, wilson},
+    pauses::has_set,
 };
 use crate::{Cell, Quantiles, spread::Spread};
 
@@ -33,8 +34,10 @@ pub struct Quantity {
 impl Quantity {
     pub const THROUGHPUT: &Self = &Self::with_id("throughput_per_s");
     pub const P50: &Self = &Self::with_id("response_p50_ns");
+    pub(crate) const P90: &Self = &Self::with_id("response_p90_ns");
     pub const P99: &Self = &Self::with_id("response_p99_ns");
     pub(crate) const P999: &Self = &Self::with_id("response_p999_ns");
+    pub const MAX: &Self = &Self::with_id("response_max_ns");
     pub const CPU: &Self = &Self::with_id("cpu_us_per_op");
     pub const FSYNCS: &Self = &Self::with_id("fsyncs_per_op");
     pub const MESSAGES: &Self = &Self::with_id("messages_per_op");
@@ -129,9 +132,26 @@ impl Quantity {
         value.filter(|value| value.is_finite())
     }
 
-    /// Its value in one round, if a ratio of it means something. A closed loop has no latency of its own: by Little's law, it follows from
-    /// the throughput. The throughput of an open loop is that of the load. A row that summarises a search offers its capacity.
+    /// Whether it is a quantile that pauses of a host machine have set in this round. It is then no result of the system, whose own
+    /// value is lower.
+    pub fn is_paused(&self, round: &Cell) -> bool {
+        let added_ns = self.added_by_pauses_ns(round);
+        added_ns.is_some() && self.of(round).is_some_and(|ns| has_set(added_ns, ns))
+    }
+
+    /// A quantile of some operations gets what pauses add to the same quantile of all.
+    pub(crate) fn added_by_pauses_ns(&self, round: &Cell) -> Option<u64> {
+        round.pauses.added_ns(self.source().per_mille().or(self.definition().per_mille)?)
+    }
+
+    /// Its value in one round, if a ratio of it means something.
     pub fn comparable(&self, round: &Cell) -> Option<f64> {
+        self.independent(round).filter(|_| !self.is_paused(round))
+    }
+
+    /// Its value in one round, unless that follows from the load. A closed loop has no latency of its own: by Little's law, it follows from
+    /// the throughput. The throughput of an open loop is that of the load. A row that summarises a search offers its capacity.
+    pub(crate) fn independent(&self, round: &Cell) -> Option<f64> {
         if self == Self::CAPACITY {
             return round.offered_per_s;
         }

@@ -70,9 +70,19 @@ impl Row<'_> {
         Quantity::of_metric(metric).joined(&self.cells)
     }
 
+    /// The same, unless pauses have set it.
+    pub(crate) fn own_value(&self, metric: Metric) -> Option<f64> {
+        self.value(metric).filter(|_| Doubt::of_figure(&Quantity::of_metric(metric), &self.cells).is_result())
+    }
+
     /// The median and the range of a figure; `None` if tables do not show it for this row, such as the latency of a closed loop.
     pub(crate) fn range(&self, quantity: &Quantity) -> Option<Spread> {
         self.spread(|cell| quantity.of(cell).filter(|_| quantity.is_shown(cell)))
+    }
+
+    /// The p50 by which it may be ordered; `None` if pauses have set it.
+    pub(crate) fn ranked_p50(&self) -> Option<Spread> {
+        self.range(Quantity::P50).filter(|_| Doubt::of_figure(Quantity::P50, &self.cells).is_result())
     }
 
     /// The median of the per-round ratios to the floor; `None` for the floor itself, and where the ratio has no meaning.
@@ -99,7 +109,7 @@ impl Row<'_> {
     /// response time.
     fn merit(&self) -> Option<Spread> {
         if !self.first.is_closed_loop() {
-            return self.range(Quantity::P50);
+            return self.ranked_p50();
         }
         self.range(Quantity::THROUGHPUT).map(|rate| Spread {
             median: -rate.median,

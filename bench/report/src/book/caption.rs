@@ -8,7 +8,7 @@ use crate::analysis::capacity::Capacity;
 use crate::analysis::{
     bases::with_setting, doubt::Doubt, objective::Objective, parameters::of_load, rows::order,
 };
-use crate::format::metrics::{FAILED, KEY_DISTRIBUTION};
+use crate::format::metrics::{DISK, FAILED, KEY_DISTRIBUTION};
 use crate::tables::capacity::{demands, median_in_words};
 use crate::tables::layout::Layout;
 use crate::{Cell, Validity};
@@ -86,7 +86,10 @@ pub(super) fn end(table: &Layout, view: &View<'_>) -> String {
     let mark = if has_mark { "; a question mark means that a round is suspect" } else { "" };
     let has_sum = table.headings.iter().any(|it| it == FAILED.heading);
     let sum = if has_sum { "; `failed` is the sum of all rounds" } else { "" };
-    format!("{sum}{mark}.")
+    let has_pauses = table.rows.iter().flatten().any(|it| it.value.contains(&Doubt::Paused.mark()));
+    let pauses =
+        if has_pauses { "; `paused` means that pauses of the machine have set a number" } else { "" };
+    format!("{sum}{mark}{pauses}.")
 }
 
 /// Such as `4 rounds of 2 s in turns`, or `4 to 12 rounds` if some rows end earlier.
@@ -120,7 +123,7 @@ pub(super) fn rounds(view: &View<'_>) -> String {
 /// The second sentence: what all these rows share, and their verdicts. `link` leads to the rows of their run.
 pub(super) fn source(view: &View<'_>, link: &str) -> String {
     let verdicts = verdicts(view);
-    match &Vec::from_iter(loads(view).into_iter().chain(shared(view)))[..] {
+    match &Vec::from_iter(loads(view).into_iter().chain(shared(view)).chain(disks(view)))[..] {
         [] => format!("In [the run]({link}), {verdicts}."),
         parts => format!("[The run]({link}) has {}, and {verdicts}.", listed(parts)),
     }
@@ -151,6 +154,12 @@ fn loads(view: &View<'_>) -> Option<String> {
         [load] => Some(format!("the load {load}")),
         loads => (2..=LOADS_MAX).contains(&loads.len()).then(|| format!("the loads {}", listed(loads))),
     }
+}
+
+fn disks(view: &View<'_>) -> Option<String> {
+    let disks = BTreeSet::from_iter(view.cells().filter_map(|cell| cell.switches.get(DISK.id)));
+    let disks = Vec::from_iter(disks.iter().map(|disk| format!("`{disk}`")));
+    (!disks.is_empty()).then(|| format!("emulated disks of {}", listed(&disks)))
 }
 
 /// The parameters of the load that are equal in all rows. Keys are chosen uniformly unless the caption says otherwise.

@@ -65,8 +65,8 @@ impl<'a> Repeats<'a> {
         let figures: [(&str, Figure); 4] = [
             ("throughput", |it| it.saturated.value(THROUGHPUT)),
             ("capacity", |it| it.capacity.as_ref()?.passed_per_s()),
-            ("p50", |it| it.at_rate.as_ref()?.value(P50)),
-            ("p99", |it| it.at_rate.as_ref()?.value(P99)),
+            ("p50", |it| it.at_rate.as_ref()?.own_value(P50)),
+            ("p99", |it| it.at_rate.as_ref()?.own_value(P99)),
         ];
         let table = Table::of(&self.systems).column(SYSTEM, Ranked::name);
         let table = figures

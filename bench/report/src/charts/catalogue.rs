@@ -87,7 +87,7 @@ pub(crate) fn draw(view: &View<'_>, records: &Records, sheet: Sheet<'_>) -> Vec<
     add("operations", "Operations over time", operations::chart(view, samples).draw(sheet));
     let (rate, explained) = (common_rate(view.cells()), explained(view));
     if let Some(cell) = rate {
-        add("percentiles", "Latency over percentiles", spectrum::chart(cell, latencies).draw(sheet));
+        add("percentiles", "Latency over percentiles", spectrum::chart(view, cell, latencies).draw(sheet));
     }
     add("stages", STAGES, stages::draw_on(sheet, &explained));
     add("slowest-request", SLOWEST, course::chart(&explained, courses).draw(sheet));

@@ -6,23 +6,23 @@
 use super::{axis::Axis, lines, plot::Chart};
 use crate::Cell;
 use crate::View;
+use crate::analysis::quantity::Quantity;
 use crate::format::numbers::{count, nanoseconds};
 
 pub(super) fn chart(view: &View<'_>) -> Chart {
     let place = |cell: &Cell| cell.series().zip(cell.load.strip_prefix("closed:")?.parse().ok());
-    let plot = |title: &str, quantile: fn(&Cell) -> Option<u64>| {
-        let both = |cell: &Cell| cell.throughput_per_s.zip(quantile(cell));
-        let mut latencies = lines::lines(view, place, |cell| Some(both(cell)?.1 as f64));
+    let plot = |title: &str, quantile: &Quantity| {
+        let both = |cell: &Cell| cell.throughput_per_s.zip(quantile.of(cell));
+        let mut latencies = lines::of_quantile(view, place, quantile, |cell| Some(both(cell)?.1));
         for (line, rates) in latencies.iter_mut().zip(lines::lines(view, place, |cell| Some(both(cell)?.0))) {
             line.points.iter_mut().zip(rates.points).for_each(|(point, rate)| point.x = rate.y.median);
         }
         let y = Axis::logarithmic(title, nanoseconds, lines::ys(&latencies));
         (!latencies.is_empty()).then_some((latencies, y))
     };
-    let Some(median) = plot("p50, closed loop", |cell| cell.response_ns.p50) else { return Chart::default() };
+    let Some(median) = plot("p50, closed loop", Quantity::P50) else { return Chart::default() };
     let x = Axis::from_zero("operations per second", count, lines::xs(&median.0));
-    let plots =
-        Vec::from_iter([median].into_iter().chain(plot("p99, closed loop", |cell| cell.response_ns.p99)));
+    let plots = Vec::from_iter([median].into_iter().chain(plot("p99, closed loop", Quantity::P99)));
     let chart = lines::chart(&plots, &x, None);
     let key =
         format!("closed loops with more and more clients, which send nothing while they wait; {}", chart.key);

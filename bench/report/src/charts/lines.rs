@@ -10,11 +10,13 @@ use super::{
     sheet::Look,
 };
 use crate::View;
-use crate::analysis::doubt::Doubt;
+use crate::analysis::{doubt::Doubt, quantity::Quantity};
 use crate::{Cell, format::place::Place, spread::Spread};
 
 /// The colour of the lines of other figures.
 const OTHERS: Colour = Colour(200, 200, 200);
+/// The meaning of the mark of a quantile that pauses have set.
+pub(super) const PAUSED_KEY: &str = "cross: pauses of the machine have set it";
 /// Fewest points of a line.
 pub(super) const POINTS_MIN: usize = 2;
 
@@ -81,6 +83,20 @@ pub(super) fn lines<'a>(
         Line { system, cell, place: shared.unwrap_or_default(), points, ..Line::default() }
     });
     lines.filter(|line| line.points.len() >= POINTS_MIN).collect()
+}
+
+/// The same for a quantile, whose points show if pauses have set it.
+pub(super) fn of_quantile<'a>(
+    view: &View<'a>,
+    place: impl Fn(&Cell) -> Option<(String, f64)>,
+    quantile: &Quantity,
+    figure: impl Fn(&Cell) -> Option<f64>,
+) -> Vec<Line<'a>> {
+    let mut lines = lines(view, place, figure);
+    for point in lines.iter_mut().flat_map(|line| &mut line.points) {
+        point.doubt = point.doubt.max(Doubt::of_figure(quantile, &point.cells));
+    }
+    lines
 }
 
 /// The names of the lines: the systems, with the cells if there are several.
@@ -181,7 +197,9 @@ fn key(lines: &[Line<'_>], is_divided: bool) -> String {
             false => "mark and bar: median and range",
         }),
         has(|it| it == Doubt::Suspect).then_some("hollow: a round is suspect"),
-        has(|it| !it.is_result()).then_some("cross: a round is INVALID, or it failed the consistency check"),
+        has(|it| it == Doubt::Paused).then_some(PAUSED_KEY),
+        has(|it| it > Doubt::Paused)
+            .then_some("cross: a round is INVALID, or it failed the consistency check"),
         lines.iter().any(|line| line.marked.is_some()).then_some("large mark: capacity"),
         is_divided.then_some("grey: the other lines"),
     ];

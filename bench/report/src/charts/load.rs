@@ -70,7 +70,7 @@ fn capacity<'a>(all: &'a [Capacity<'a>], line: &Line<'_>) -> Option<&'a Capacity
 /// The p99 with which a rate became the capacity, in words, if the median of its measurements exceeds the objective.
 fn pass_despite_median(capacity: &Capacity<'_>, point: &Point<'_>) -> Option<String> {
     let passed_ns =
-        Quantity::P99.comparable(capacity.passed().filter(|cell| cell.offered_per_s == Some(point.x))?)?;
+        Quantity::P99.independent(capacity.passed().filter(|cell| cell.offered_per_s == Some(point.x))?)?;
     let limit_ns = capacity.objective.limit_ns() as f64;
     (passed_ns <= limit_ns && point.y.median > limit_ns)
         .then(|| format!("passed with {}", nanoseconds(passed_ns)))
@@ -90,7 +90,8 @@ fn curves<'a>(view: &'a View<'a>, latencies: &Latencies, quantile: &Quantity) ->
         for point in &mut line.points {
             let merged = latencies.merged(&point.cells, Times::Responses);
             let merged = merged.map(|response_ns| Cell { response_ns, ..point.cells[0].clone() });
-            if let Some(ns) = merged.and_then(|merged| quantile.comparable(&merged)) {
+            if let Some(ns) = merged.and_then(|merged| quantile.independent(&merged)) {
+                point.doubt = Doubt::of(&point.cells).max(Doubt::of_merged(quantile, &point.cells, ns));
                 (point.y.median, line.is_merged) = (ns, true);
             }
         }
@@ -166,7 +167,12 @@ pub(crate) fn chart(view: &View<'_>, latencies: &Latencies, quantile: &Quantity)
 
 /// The line of each system and cell whose rates vary.
 fn lines<'a>(view: &View<'a>, quantile: &Quantity) -> Vec<Line<'a>> {
-    lines::lines(view, |cell| cell.series().zip(cell.offered_per_s), |cell| quantile.comparable(cell))
+    lines::of_quantile(
+        view,
+        |cell| cell.series().zip(cell.offered_per_s),
+        quantile,
+        |cell| quantile.independent(cell),
+    )
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::View;
 use crate::analysis::configurations::{Configuration, Relation, configurations};
-use crate::analysis::quantity::Quantity;
+use crate::analysis::{doubt::Doubt, quantity::Quantity};
 use crate::format::{
     metrics::{P50, P99},
     numbers::{count, nanoseconds, ratio},
@@ -64,7 +64,12 @@ pub(crate) fn latencies(sheet: Sheet<'_>, view: &View<'_>) -> Option<String> {
     let spans = spans(&configurations(view).0, |it| {
         let line = it.timed()?;
         let (p50, p99) = (line.value(P50)?, line.value(P99)?);
-        Some((None, Some((p50, p99)), format!("{} – {}", nanoseconds(p50), nanoseconds(p99))))
+        let label = |ns, quantile| nanoseconds(ns) + &Doubt::of_figure(quantile, &line.cells).remark();
+        Some((
+            None,
+            Some((p50, p99)),
+            format!("{} – {}", label(p50, Quantity::P50), label(p99, Quantity::P99)),
+        ))
     });
     let values = spans.iter().filter_map(|it| it.line).flat_map(<[f64; 2]>::from);
     draw(sheet, &Axis::logarithmic("Latency from p50 to p99", nanoseconds, values), &spans)

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::View;
 use crate::analysis::quantity::Quantity;
-use crate::analysis::{rows::Row, sites::Sited};
+use crate::analysis::{doubt::Doubt, rows::Row, sites::Sited};
 use crate::format::numbers::nanoseconds;
 use crate::tables::regions::{by_site, site};
 
@@ -44,8 +44,14 @@ pub(crate) fn draw(sheet: Sheet<'_>, view: &View<'_>) -> Option<String> {
     let figure = |(title, mut part): (String, Vec<Bar<'_>>)| {
         part.sort_by_key(|bar| (bar.1.is_none(), bar.1.map(|ns| ns as u64)));
         let named = names::of_rows(&Vec::from_iter(part.iter().map(|bar| bar.0))).into_iter().zip(&part);
-        let (bars, crossed_at) =
-            named.map(|(name, (_, ns, expected_ns))| ((name, Vec::from_iter(*ns)), *expected_ns)).unzip();
+        let (bars, crossed_at) = named
+            .map(|(name, (row, ns, expected_ns))| {
+                (
+                    (name + &Doubt::of_figure(Quantity::P50, &row.cells).remark(), Vec::from_iter(*ns)),
+                    *expected_ns,
+                )
+            })
+            .unzip();
         Bars { crossed_at, length_min, ..Bars::new(&title, &[], bars, nanoseconds) }
     };
     bars::draw(&Vec::from_iter(parts.into_iter().map(figure)), sheet)

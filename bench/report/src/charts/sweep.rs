@@ -7,6 +7,7 @@ use super::{axis::Axis, lines, plot::Chart};
 use crate::View;
 use crate::analysis::objective::Objective;
 use crate::analysis::quantity::Quantity;
+use crate::format::metrics::VISIBLE_P99;
 use crate::format::numbers::{as_typed, count, nanoseconds};
 use crate::{Cell, Verdict};
 
@@ -48,8 +49,8 @@ fn chart(view: &View<'_>, parameter: &str, x: &Axis) -> Option<Chart> {
         let place = &cell.place;
         Some((place.without(parameter).name(&cell.load), number(place.varied.get(parameter)?)?))
     };
-    let plot = |title: &str, form, figure: &dyn Fn(&Cell) -> Option<f64>| {
-        let lines = lines::lines(view, place, figure);
+    let plot = |title: &str, form, quantity: &Quantity, read: fn(&Quantity, &Cell) -> Option<f64>| {
+        let lines = lines::of_quantile(view, place, quantity, |cell| read(quantity, cell));
         let (least, most) = lines::ys(&lines).fold((f64::MAX, 0.0), |(a, b), y| (y.min(a), y.max(b)));
         let y = match most > LINEAR_SPAN_MAX * least {
             true => Axis::logarithmic(title, form, lines::ys(&lines)),
@@ -58,10 +59,10 @@ fn chart(view: &View<'_>, parameter: &str, x: &Axis) -> Option<Chart> {
         (!lines.is_empty()).then_some((lines, y))
     };
     let first = match view.cells().any(|cell| cell.is_closed_loop() && place(cell).is_some()) {
-        true => plot("operations per second", count, &|cell| Quantity::THROUGHPUT.comparable(cell)),
-        false => plot("median response time", nanoseconds, &|cell| Quantity::P50.comparable(cell)),
+        true => plot("operations per second", count, Quantity::THROUGHPUT, Quantity::independent),
+        false => plot("median response time", nanoseconds, Quantity::P50, Quantity::independent),
     };
-    let visible = plot("p99 of visibility", nanoseconds, &|cell| cell.visible_ns.p99.map(|ns| ns as f64));
+    let visible = plot("p99 of visibility", nanoseconds, &Quantity::of_metric(VISIBLE_P99), Quantity::of);
     let visible = visible.filter(|_| view.cells().any(|cell| cell.verdict == Verdict::Converged));
     Some(lines::chart(&Vec::from_iter([first?].into_iter().chain(visible)), x, None))
 }

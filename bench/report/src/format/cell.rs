@@ -22,6 +22,7 @@ use crate::format::{
     by_site::AtSite,
     fault_effect,
     groups::{Busiest, GROUPS},
+    pauses::Pauses,
     prediction::{self, Prediction},
     tail::{Cause, Tail},
     turn::{Totals, Turn},
@@ -252,6 +253,9 @@ pub struct Cell {
     /// The share that a hypervisor withheld from a fixed probe after a window with much stolen time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probed_stolen_share: Option<f64>,
+    /// When the host machines stood still.
+    #[serde(flatten)]
+    pub pauses: Pauses,
     /// `None` if the row was measured.
     #[serde(flatten, with = "prediction::json")]
     pub prediction: Option<Prediction>,

@@ -316,6 +316,8 @@ mod tests {
         cell.ops_per_datagram = Some(1.5);
         cell.congested_share = Some(0.5);
         cell.probed_stolen_share = Some(0.5);
+        (cell.pauses.paused_share, cell.pauses.longest_pause_ns) = (Some(0.5), Some(1));
+        cell.pauses.added_by_pauses_ns.p50 = Some(1);
         cell.busiest = crate::format::groups::Busiest { group: Some(0.5), ..Default::default() };
         cell.group_leaders = vec![Some(0), None];
         let mut json = cell.to_json();

@@ -30,18 +30,18 @@ pub struct FaultEffect {
     /// Operations answered from `at_ns` to `until_ns`; `None` if the file lacks the column.
     #[serde(default)]
     pub answered: Option<u64>,
-    /// The longest time without an answer between the fault and the next one that does not overlap it, or the end of the window. Answers are counted per
-    /// millisecond.
+    /// The longest time without an answer from the fault until the system had recovered, and at least until half a second after the fault.
+    /// Its span ends with the next fault that does not overlap it, or with the window. Answers are counted per millisecond.
     pub unavailable_ns: Option<u64>,
     /// Total time of the whole slices of 100 ms in that span with less than half the throughput before the first fault.
     pub degraded_ns: Option<u64>,
-    /// Time from the fault to the first of three consecutive slices with 95 % of the throughput before the first fault, after
-    /// which no slice has less than half of it; 0 if the fault struck in the first of them. One such slice
-    /// does not undo a recovery, unless it is the fault's only one and another recovery follows. For an
-    /// [`OVERLOAD_KIND`], the time until its backlog was answered or given up.
-    /// In both metrics, a slice that has few answers by chance counts by the share of its operations that were answered promptly.
+    /// Time from the fault until the backlog was gone and latency was normal again, for three slices in a row; at least `unavailable_ns`. In
+    /// a closed loop, these slices have 95 % of the throughput before the first fault. A stall that begins more than half a second after the
+    /// fault does not move it. For an [`OVERLOAD_KIND`], the time until its backlog was answered or given up. Before format 13, the time
+    /// until the throughput was normal.
     pub recovered_ns: Option<u64>,
-    /// Time from the fault until the replica that it added had caught up, and became a voter.
+    /// Time from the fault until the replica that it added had caught up, and became a voter. For a kill, the time from the restart until
+    /// the replicas had executed the log of the others; `None` without a log, if all were killed, and if the window ended before.
     #[serde(default)]
     pub caught_up_ns: Option<u64>,
     /// The 99th percentile of the response times before the first fault.
@@ -51,7 +51,7 @@ pub struct FaultEffect {
     #[serde(default)]
     pub p99_meanwhile_ns: Option<u64>,
     /// Operations without a result that are due to this fault: it is the last one that struck by the end of the slice after their first
-    /// send. Those that were never sent count for the last fault. `faults.csv` does not have it: see [`count_failures`](crate::format::faults::count_failures).
+    /// send, or it still lasted when that one struck. Those that were never sent count for the last fault. `faults.csv` does not have it: see [`count_failures`](crate::format::faults::count_failures).
     #[serde(default)]
     pub failed: u64,
     /// The part of `unavailable_ns` until a request reached a replica that could serve it; `None` unless such a request was traced.

@@ -128,15 +128,19 @@ pub fn has_struck(fault: &FaultEffect, row: &Cell) -> bool {
 /// Attributes the failed operations of a cell to its faults. `slices` are those of the cell.
 ///
 /// An operation counts for the last fault that struck by the end of the slice after the one in which it was first sent: it may still
-/// have waited then. Operations that were never sent waited until the end, and count for the last fault.
+/// have waited then. Operations that were never sent waited until the end, and count for the last fault. The faults that
+/// still lasted when that one struck share its failures.
 pub fn count_failures(cell: &mut Cell, slices: &[Slice]) {
     let failed = |slice: &Slice| slice.errors.unwrap_or(0) + slice.unknown.unwrap_or(0);
     let unsent = cell.failed().saturating_sub(slices.iter().map(failed).sum());
     let counts = slices.iter().map(|slice| (slice.at_ms + 2 * slice.length_ms.cast_signed(), failed(slice)));
     for (until_ms, count) in counts.chain([(i64::MAX, unsent)]) {
-        let has_struck = |fault: &&mut FaultEffect| fault.at_ns.is_some_and(|ns| milliseconds(ns) < until_ms);
-        if let Some(fault) = cell.faults.iter_mut().rfind(has_struck) {
-            fault.failed += count;
+        let struck_ns = |fault: &FaultEffect| fault.at_ns.filter(|ns| milliseconds(*ns) < until_ms);
+        let last_ns = cell.faults.iter().filter_map(struck_ns).max();
+        for fault in cell.faults.iter_mut().filter(|fault| struck_ns(fault).is_some()) {
+            if fault.at_ns == last_ns || fault.until_ns.is_none() || fault.until_ns > last_ns {
+                fault.failed += count;
+            }
         }
     }
 }
@@ -189,10 +193,20 @@ pub(super) mod tests {
 
     #[test]
     fn failed_operations_count_for_the_fault_that_they_waited_for() {
-        let at = |ms: u64| FaultEffect { at_ns: Some(ms * 1_000_000), ..fault() };
-        let mut cell = Cell { errors: 5_000, unknown: 321, faults: vec![at(202), at(502)], ..cell() };
-        count_failures(&mut cell, &slices(&[(1, 1), (1, 10), (1, 10), (1, 0), (1, 100), (1, 200)]));
-        assert_eq!([cell.faults[0].failed, cell.faults[1].failed], [20, 5_300]);
+        let failed = |times_ms: [(u64, u64); 2]| {
+            let lasting = |(at_ms, until_ms): (u64, u64)| FaultEffect {
+                at_ns: Some(at_ms * 1_000_000),
+                until_ns: Some(until_ms * 1_000_000),
+                ..fault()
+            };
+            let mut cell =
+                Cell { errors: 5_000, unknown: 321, faults: times_ms.map(lasting).into(), ..cell() };
+            count_failures(&mut cell, &slices(&[(1, 1), (1, 10), (1, 10), (1, 0), (1, 100), (1, 200)]));
+            [cell.faults[0].failed, cell.faults[1].failed]
+        };
+        assert_eq!(failed([(202, 400), (502, 600)]), [20, 5_300]);
+        assert_eq!(failed([(202, 550), (502, 600)]), [5_320, 5_300], "they overlap");
+        assert_eq!(failed([(202, 400), (203, 400)]), [5_320, 5_320]);
     }
 
     #[test]

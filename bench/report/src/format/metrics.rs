@@ -188,6 +188,11 @@ metrics! {
     // Format 12.
     CONGESTED = stored("congested_share", Share, "the part of the window in which a connection had a full congestion window, of the replica or load generator with the highest; only of load generators if a replica was killed or the voters changed, and empty for products and programs").shown("congestion\nwindow full");
     PROBED_STOLEN = stored("probed_stolen_share", Share, "CPU steal during a fixed probe after the window, on the worst host; empty unless `stolen_share` would otherwise mark the row");
+    // Format 13.
+    PAUSED = stored("paused_share", Share, "the part of the window in which the average CPU stood still, on the worst host; empty for predictions, and if the kernel does not count the waits of threads").shown("machine\npaused");
+    LONGEST_PAUSE = stored("longest_pause_ns", Nanoseconds, "the longest such pause on any host; 0 if there was none").shown("longest\npause");
+    ADDED_BY_PAUSES = stored("added_by_pauses", Nanoseconds, "what pauses add to this quantile of the response time, or to the one that a search limits; from a third of it on, they have set it").at(&["added_by_pauses_ns"]).with(&["p50", "p90", "p99", "p999", "objective"]);
+    TAIL_PAUSE = stored("tail_pause", Share, "time of the slowest 1 % in which the machine stood still; earlier formats count it for the cause that it interrupted").at(&["tail", "shares", "pause"]);
 }
 
 metrics! {
@@ -213,6 +218,7 @@ metrics! {
     REPLICA_SITES = derived("sites", Text, "sites of the replicas", "replicas at");
     CLIENT_SITE = derived("client_site", Text, "site of the clients", "clients at");
     DISTANCES = derived("distances", Text, "matrix of the round-trip times between sites", "distances");
+    DISK = derived("disk", Text, "the emulated disk of each replica", "emulated\ndisk");
     SWITCHES = derived("switches", Text, "options of the cell", "switches");
     // Ratios.
     SYSTEMS = derived("systems", Text, "`a ÷ b` is the ratio of two systems, formed in each round", "systems");
@@ -236,9 +242,9 @@ metrics! {
     PROTOCOL_PART = derived("unavailable_protocol", Nanoseconds, "the part of `unavailable` in which replicas elected a leader, restarted, or worked on a request", "protocol's\npart");
     CLIENT_PART = derived("unavailable_client", Nanoseconds, "the rest of `unavailable`: until a request reached a replica that could serve it", "clients'\npart");
     DEGRADED = derived("degraded", Nanoseconds, "the time with less than half of the throughput before the first fault", "below half");
-    RECOVERED = derived("recovered", Nanoseconds, "from the fault until the start of the first 100 ms with normal throughput; a burst of late answers can make it shorter than `unavailable`", "recovered");
+    RECOVERED = derived("recovered", Nanoseconds, "from the fault until the backlog is gone and latency is normal again; at least `unavailable`", "recovered");
     MEANWHILE = derived("meanwhile", PerSecond, "operations per second during the fault", "meanwhile\n/s");
-    CAUGHT_UP = derived("caught_up", Nanoseconds, "from a change of the voters until the new replica had caught up", "caught up");
+    CAUGHT_UP = derived("caught_up", Nanoseconds, "from a change of the voters or a restart until the replica had caught up", "caught up");
     P99_BEFORE = derived("p99_before", Nanoseconds, "the p99 before the first fault", "p99\nbefore");
     P99_MEANWHILE = derived("p99_meanwhile", Nanoseconds, "the p99 of the operations that were due until the fault was over", "p99\nmeanwhile");
     // Studies of gossip and clocks.

@@ -1,31 +1,55 @@
-//! When the throughput is normal again after a fault.
+//! When a system is normal again after a fault.
 
+/// The first format in which a recovery waits for the backlog and for normal latency.
+pub(crate) const FORMAT_WITH_BACKLOG: u32 = 13;
 /// Share of the throughput before the first fault below which a slice counts as degraded.
 pub const DEGRADED_SHARE: f64 = 0.5;
 /// Share of that throughput from which a slice counts as normal.
-const NORMAL_SHARE: f64 = 0.95;
+pub const NORMAL_SHARE: f64 = 0.95;
 /// Normal slices in a row that end the effects of a fault.
-const NORMAL_SLICES: usize = 3;
+pub const NORMAL_SLICES: usize = 3;
+
+/// How a slice compares with those before the first fault, from the best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum State {
+    /// It is like them.
+    Normal,
+    /// A recovery cannot begin with it.
+    Impaired,
+    /// It also undoes a recovery.
+    Degraded,
+}
+
+impl State {
+    /// By its throughput, as a share of the usual one.
+    pub fn of(share: f64) -> Self {
+        match share {
+            NORMAL_SHARE.. => Self::Normal,
+            DEGRADED_SHARE.. => Self::Impaired,
+            _ => Self::Degraded,
+        }
+    }
+}
 
 /// The slice with which a recovery begins, counted from that of the strike.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Recovery {
-    /// The throughput is normal from this slice on.
+    /// The system is normal from this slice on.
     At(usize),
     /// The slices end too early. Further ones could show a recovery from this slice on.
     NotBefore(usize),
 }
 
 impl Recovery {
-    /// `shares` has the throughput of each slice from the strike on, as a share of the usual one.
+    /// `states` has each slice from the strike on.
     ///
     /// A recovery follows the last degraded slice. One such slice does not undo an earlier recovery, because
     /// any stall of the host can empty it. It counts only as a late effect of the fault: if it is the only
     /// degraded slice, and a recovery follows it.
-    pub fn of(shares: &[f64]) -> Self {
-        let after_all = Self::after_last_degraded(shares);
-        let Some(last) = last_degraded(shares) else { return after_all };
-        let earlier = &shares[..last];
+    pub fn of(states: &[State]) -> Self {
+        let after_all = Self::after_last_degraded(states);
+        let Some(last) = last_degraded(states) else { return after_all };
+        let earlier = &states[..last];
         let is_late_effect = last_degraded(earlier).is_none() && matches!(after_all, Self::At(_));
         match Self::after_last_degraded(earlier) {
             Self::At(slice) if !is_late_effect => Self::At(slice),
@@ -33,11 +57,11 @@ impl Recovery {
         }
     }
 
-    fn after_last_degraded(shares: &[f64]) -> Self {
-        let from = last_degraded(shares).map_or(0, |slice| slice + 1);
+    fn after_last_degraded(states: &[State]) -> Self {
+        let from = last_degraded(states).map_or(0, |slice| slice + 1);
         let mut first = from;
-        for (slice, share) in shares.iter().enumerate().skip(from) {
-            if *share < NORMAL_SHARE {
+        for (slice, state) in states.iter().enumerate().skip(from) {
+            if *state != State::Normal {
                 first = slice + 1;
             } else if slice + 1 - first == NORMAL_SLICES {
                 return Self::At(first);
@@ -47,8 +71,8 @@ impl Recovery {
     }
 }
 
-fn last_degraded(shares: &[f64]) -> Option<usize> {
-    shares.iter().rposition(|share| *share < DEGRADED_SHARE)
+fn last_degraded(states: &[State]) -> Option<usize> {
+    states.iter().rposition(|state| *state == State::Degraded)
 }
 
 #[cfg(test)]
@@ -57,7 +81,7 @@ mod tests {
     use super::*;
 
     fn recovery(percents: &[u8]) -> Recovery {
-        Recovery::of(&Vec::from_iter(percents.iter().map(|percent| f64::from(*percent) / 100.0)))
+        Recovery::of(&Vec::from_iter(percents.iter().map(|percent| State::of(f64::from(*percent) / 100.0))))
     }
 
     #[test]

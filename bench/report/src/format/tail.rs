@@ -64,7 +64,7 @@ pub enum Cause {
     Disk,
     /// Messages were on their way, or no stall explains the wait for them.
     Network,
-    /// A process waited for a CPU or computed, or the host stood still, or the load generator was late for no other reason.
+    /// A process waited for a CPU or computed, or the load generator was late for no other reason.
     Processor,
     /// A replica made or restored a snapshot. Writing it counts as `disk`.
     Snapshot,
@@ -74,11 +74,13 @@ pub enum Cause {
     Retry,
     /// A replica read no requests, because too many were in progress or its disk was far behind.
     Backlog,
+    /// The host stood still.
+    Pause,
 }
 
 impl Cause {
     /// All causes, each with the words that follow its share in a sentence.
-    pub const ALL: [(Self, &'static str); 7] = [
+    pub const ALL: [(Self, &'static str); 8] = [
         (Self::Disk, "in journal syncs"),
         (Self::Network, "in the network"),
         (Self::Processor, "waiting for a CPU or computing"),
@@ -86,6 +88,7 @@ impl Cause {
         (Self::Election, "in elections"),
         (Self::Retry, "waiting to be sent again"),
         (Self::Backlog, "behind other requests"),
+        (Self::Pause, "in pauses of the machine"),
     ];
 }
 
@@ -100,21 +103,23 @@ pub struct Shares {
     pub election: f64,
     pub retry: f64,
     pub backlog: f64,
+    #[serde(default)]
+    pub pause: f64,
 }
 
 impl Shares {
     /// The shares of these times, which are in the order of [`Cause::ALL`]. They are rounded to thousandths.
     pub fn of(times_ns: [u64; Cause::ALL.len()]) -> Self {
         let all_ns = times_ns.iter().sum::<u64>().max(1) as f64;
-        let [disk, network, processor, snapshot, election, retry, backlog] =
+        let [disk, network, processor, snapshot, election, retry, backlog, pause] =
             times_ns.map(|ns| (1000.0 * ns as f64 / all_ns).round() / 1000.0);
-        Self { disk, network, processor, snapshot, election, retry, backlog }
+        Self { disk, network, processor, snapshot, election, retry, backlog, pause }
     }
 
     /// The causes with their shares, the largest first.
     pub fn ranked(&self) -> Vec<(Cause, f64)> {
-        let Self { disk, network, processor, snapshot, election, retry, backlog } = *self;
-        let shares = [disk, network, processor, snapshot, election, retry, backlog];
+        let Self { disk, network, processor, snapshot, election, retry, backlog, pause } = *self;
+        let shares = [disk, network, processor, snapshot, election, retry, backlog, pause];
         let mut ranked: Vec<_> = Cause::ALL.iter().map(|(cause, _)| *cause).zip(shares).collect();
         ranked.sort_by(|a, b| b.1.total_cmp(&a.1));
         ranked

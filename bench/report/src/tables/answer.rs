@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::View;
+use crate::analysis::doubt::Doubt;
 use crate::analysis::quantity::Quantity;
 use crate::analysis::view::verdicts_in_words;
 use crate::analysis::{capacity::Capacity, causes::causes, objective::Objective, rows::Row, sites::Sited};
@@ -134,6 +135,9 @@ fn of_loads(view: &View<'_>) -> Option<String> {
     let is_closed = rows[0].first.is_closed_loop();
     let figure = |row: &Row<'_>| row.range(if is_closed { Quantity::THROUGHPUT } else { Quantity::P50 });
     rows.retain(|row| figure(row).is_some_and(|spread| spread.median > 0.0));
+    if !is_closed && rows.len() > 1 {
+        rows.retain(|row| row.ranked_p50().is_some());
+    }
     keep_comparable(&mut rows, |row| Some(row.first));
     keep_one_setting(&mut rows, |row| (&row.first.system, row.first.place.clone()));
     let sign = if is_closed { -1.0 } else { 1.0 };
@@ -142,9 +146,12 @@ fn of_loads(view: &View<'_>) -> Option<String> {
     let settings = [best, worst].map(|row| in_words(row.first));
     let [name, other] = names([(&best.first.system, &settings[0]), (&worst.first.system, &settings[1])]);
     let (own, others) = (figure(best)?, figure(worst)?);
-    let p99 = |row: &Row<'_>| or_absent(median(row.range(Quantity::P99)), nanoseconds);
-    let with_p99 =
-        |words: &str| best.range(Quantity::P99).map(|_| format!("{words}{}", p99(best))).unwrap_or_default();
+    let time = |row: &Row<'_>, quantile: &Quantity| {
+        or_absent(median(row.range(quantile)), nanoseconds) + &Doubt::of_figure(quantile, &row.cells).remark()
+    };
+    let with_p99 = |words: &str| {
+        best.range(Quantity::P99).map(|_| format!("{words}{}", time(best, Quantity::P99))).unwrap_or_default()
+    };
     let compared = match is_closed {
         true => view.compared(best, worst, Quantity::THROUGHPUT)?,
         false => view.compared(worst, best, Quantity::P50)?,
@@ -164,12 +171,12 @@ fn of_loads(view: &View<'_>) -> Option<String> {
         (false, 1) => {
             let causes =
                 causes(best.cells.clone()).map(|(_, causes)| format!(": {causes}")).unwrap_or_default();
-            format!("{name} has a p50 of {}{}{causes}", nanoseconds(own.median), with_p99(" and a p99 of "))
+            format!("{name} has a p50 of {}{}{causes}", time(best, Quantity::P50), with_p99(" and a p99 of "))
         }
         (false, _) => format!(
             "the p50 is {} for {name} and {} for {other}{}",
-            nanoseconds(own.median),
-            nanoseconds(others.median),
+            time(best, Quantity::P50),
+            time(worst, Quantity::P50),
             factor.map(|it| format!(", {it} times as long")).unwrap_or_default()
         ),
     };

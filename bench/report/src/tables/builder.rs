@@ -180,6 +180,7 @@ impl<'a, R> Table<'a, R> {
 /// A figure of these rounds.
 pub(crate) fn bare(quantity: &Quantity, rounds: &[&Cell]) -> Entry {
     number(or_absent(quantity.joined(rounds), quantity.form_in_column()))
+        .marked(Doubt::of_figure(quantity, rounds))
 }
 
 /// The same above its interval.
@@ -206,8 +207,8 @@ impl Row<'_> {
     pub(crate) fn merged_entry(&self, latencies: &Latencies, metric: Metric) -> Entry {
         let quantity = Quantity::of_metric(metric);
         let all = quantity.times().and_then(|it| latencies.merged(&self.cells, it)).unwrap_or_default();
-
-        number(or_absent(quantity.among(&all), quantity.form_in_column()))
+        let Some(ns) = quantity.among(&all) else { return number(ABSENT) };
+        number(quantity.form_in_column()(ns)).marked(Doubt::of_merged(&quantity, &self.cells, ns))
     }
 
     /// An entry with the doubt about this row, for a table without verdicts and validities.

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use crate::View;
 use crate::analysis::{
     capacity::{Capacity, GOODPUT_MIN, Obstacle, Search, is_confirmation, visible_p99_ns},
+    doubt::Doubt,
     objective::Objective,
     parameters::shared_parameters,
     quantity::{Quantity, Section},
@@ -178,6 +179,7 @@ impl Capacity<'_> {
 
     pub(super) fn figure(&self, quantity: &Quantity) -> Entry {
         number(or_absent(quantity.at_capacity(self), quantity.form_in_column()))
+            .marked(Doubt::of_figure(quantity, &self.ends()))
     }
 
     fn interpolated_per_s(&self) -> Option<f64> {
@@ -230,9 +232,13 @@ impl Obstacle {
             Self::Visibility => {
                 format!("visible p99 {}", or_absent(visible_p99_ns(cell).map(|ns| ns as f64), nanoseconds))
             }
-            Self::Latency | Self::HostMachine => {
+            Self::Latency | Self::HostMachine | Self::Pauses => {
                 let measured = or_absent(objective.measured_ns(cell).map(|ns| ns as f64), nanoseconds);
-                let remark = if self == Self::HostMachine { ", sent late" } else { "" };
+                let remark = match self {
+                    Self::HostMachine => ", sent late".to_owned(),
+                    Self::Pauses => Doubt::Paused.remark(),
+                    _ => String::new(),
+                };
                 format!("{} {measured}{remark}", objective.quantile())
             }
         }

@@ -69,9 +69,16 @@ fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {
             is_whole && any(|it| it.client_ns.is_some()),
             "clients' part: until a request reached a replica that could serve it",
         ),
-        (true, "below half, recovered: against the throughput before the first fault"),
+        (
+            true,
+            "below half: of the throughput before the first fault; recovered: until backlog and latency were normal",
+        ),
         (faults.iter().any(shows_bound), "≥: cut off by the next fault or the end of the window"),
         (any(|it| it.answered.is_some()), "meanwhile: throughput from when it struck until it was over"),
+        (
+            any(|it| !it.is_change() && it.caught_up_ns.is_some()),
+            "caught up: from the restart until the replica had executed the others' log",
+        ),
         (
             any(FaultEffect::is_change),
             "caught up: until the new replica voted; p99: of the operations due before the first fault, and until this one was over",

@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::View;
-use crate::{Reason, analysis::causes, format::turn::Noise, tables::table::wrapped};
+use crate::analysis::capacity::{Capacity, Obstacle};
+use crate::analysis::{causes, doubt::Doubt, quantity::Quantity};
+use crate::format::{metrics::DISK, numbers::nanoseconds, turn::Noise};
+use crate::{Cell, Durability, Reason, tables::table::wrapped};
 
 /// The reasons for doubt, and then the causes of long tails, in fewer lines than `rows`. The reasons are named in any case.
 pub(crate) fn notes(view: &View<'_>, rows: usize, width: Option<u16>) -> String {
@@ -38,8 +41,35 @@ pub(crate) fn notes(view: &View<'_>, rows: usize, width: Option<u16>) -> String 
     text
 }
 
-/// The disturbed cycles in a sentence; `None` if there are none.
+/// What the host machines have done to a run, in a sentence or two; `None` if nothing is worth one.
 pub(crate) fn disturbances(view: &View<'_>) -> Option<String> {
+    pauses(view).into_iter().chain(disturbed_cycles(view)).reduce(|first, second| format!("{first} {second}"))
+}
+
+/// `None` unless pauses have set the p50 or the p99 of a row, or have ended a search.
+pub(super) fn pauses(view: &View<'_>) -> Option<String> {
+    let mut cells = Vec::new();
+    for row in view.fixed() {
+        if [Quantity::P50, Quantity::P99].iter().any(|it| Doubt::of_figure(it, &row.cells) == Doubt::Paused) {
+            cells.extend(&row.cells);
+        }
+    }
+    let ended = view.capacities().iter().filter(|it| it.median().obstacle == Some(Obstacle::Pauses));
+    cells.extend(ended.filter_map(Capacity::first_failed));
+    let share = cells.iter().filter_map(|cell| cell.pauses.paused_share).reduce(f64::max)?;
+    let longest_ns = cells.iter().filter_map(|cell| cell.pauses.longest_pause_ns).max()?;
+    let syncs =
+        |cell: &&Cell| cell.durability == Some(Durability::Fdatasync) && !cell.switches.contains_key(DISK.id);
+    Some(format!(
+        "Paused: the machine stood still for up to {:.1} % of a window and {} at a time, so these latencies are not the system's; {}see qlab doctor.",
+        100.0 * share,
+        nanoseconds(longest_ns as f64),
+        if cells.iter().any(syncs) { "try --disk 1ms, and " } else { "" }
+    ))
+}
+
+/// The disturbed cycles in a sentence; `None` if there are none.
+pub(super) fn disturbed_cycles(view: &View<'_>) -> Option<String> {
     let cycles = BTreeMap::from_iter(view.cells().flat_map(|cell| &cell.turns).map(|it| (it.cycle, it)));
     let counts = Noise::ALL
         .map(|(noise, words)| (cycles.values().filter(|it| it.noise == Some(noise)).count(), words));

@@ -1,7 +1,6 @@
 //! The rows whose clients have one site.
 
 use crate::View;
-use crate::analysis::quantity::Quantity;
 use crate::analysis::rows::Row;
 use crate::analysis::rows::rows;
 use crate::format::metrics::CLIENT_SITE;
@@ -10,7 +9,7 @@ use crate::format::metrics::CLIENT_SITE;
 pub(crate) fn by_site<'a>(view: &View<'a>) -> Vec<Row<'a>> {
     let mut lines = rows(view.cells().filter(|cell| cell.switches.contains_key(CLIENT_SITE.id)));
     lines.retain(|it| it.cells[0].by_site.len() <= 1);
-    let median = |it: &Row<'_>| it.range(Quantity::P50).map_or(f64::INFINITY, |spread| spread.median);
+    let median = |it: &Row<'_>| it.ranked_p50().map_or(f64::INFINITY, |spread| spread.median);
     lines.sort_by(|a, b| site(a).cmp(site(b)).then(median(a).total_cmp(&median(b))));
     lines
 }

@@ -111,6 +111,11 @@ fn omissions(view: &View<'_>, rows_shown: usize, failed_shown: u64) -> String {
     let mut text = String::new();
     if failed > failed_shown {
         text += &format!("In all, {} operations failed. ", count(failed as f64));
+    } else if failed < failed_shown {
+        text += &format!(
+            "Overlapping faults share their failures, of {} operations in all. ",
+            count(failed as f64)
+        );
     }
     match (lines.len() + view.capacities().len()).saturating_sub(rows_shown) {
         0 => text,

@@ -1,6 +1,7 @@
 //! The tables and sentences of rows whose clients have sites.
 
 use crate::View;
+use crate::analysis::doubt::Doubt;
 use crate::analysis::{
     quantity::{Part, Quantity, Section},
     sites::{Sited, best, by_system},
@@ -40,6 +41,7 @@ pub(crate) fn side_by_side(all: &[Sited<'_>]) -> Option<Layout> {
         table.titled(heading, |(row, ())| {
             let [read, write] = [row.at(site, |it| it.read_ns.p50), row.at(site, |it| it.write_ns.p50)];
             number(format!("{} / {}", or_absent(read, milliseconds), or_absent(write, milliseconds)))
+                .marked(Doubt::of_figure(Quantity::P50, &row.row.cells))
         })
     });
     Some(table.layout("The p50 of reads / writes at each site, in milliseconds".to_owned()))

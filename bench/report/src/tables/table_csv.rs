@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::Verdict;
 use crate::View;
 use crate::analysis::rows::rows;
-use crate::analysis::{capacity::Capacity, quantity::Quantity, rows::Row};
+use crate::analysis::{capacity::Capacity, doubt::Doubt, quantity::Quantity, rows::Row};
 use crate::format::latencies::{Latencies, Times};
 use crate::format::{metrics::*, origin::Origin, place::SEARCH_PREFIX};
 use crate::tables::joined::varied;
@@ -43,6 +43,7 @@ pub(crate) fn write(view: &View<'_>, latencies: &Latencies) -> Vec<u8> {
         let taken = BTreeSet::from_iter(fields.iter().map(|(name, _)| name.clone()));
         let others = quantities.iter().map(|it| record.figure(it));
         fields.extend(others.filter(|(name, _)| !taken.contains(name)));
+        fields.push(record.set_by_pauses(&quantities, latencies));
         let (names, values): (Vec<_>, Vec<_>) = fields.into_iter().unzip();
         for line in (place == 0).then_some(names).into_iter().chain([values]) {
             csv.write_record(line).expect("all lines have the same columns");
@@ -67,6 +68,22 @@ impl Record<'_> {
             _ => quantity.joined(&self.line.cells),
         };
         (column(quantity), real(value))
+    }
+
+    /// The names of the columns whose quantiles pauses have set, with spaces between them.
+    fn set_by_pauses(&self, quantities: &[&Quantity], latencies: &Latencies) -> Field {
+        let (cells, mut names) = (&self.line.cells, Vec::new());
+        for quantity in quantities {
+            let merged_ns =
+                response_times(quantity).and_then(|it| quantity.among(&latencies.merged(cells, it)?));
+            if merged_ns.is_some_and(|ns| Doubt::of_merged(quantity, cells, ns) == Doubt::Paused) {
+                names.push(quantity.id());
+            }
+            if Doubt::of_figure(quantity, cells) == Doubt::Paused {
+                names.push(column(quantity));
+            }
+        }
+        ("set_by_pauses".to_owned(), names.join(" "))
     }
 
     /// The columns of release 0.3.0, which keep their places.

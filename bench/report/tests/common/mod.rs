@@ -79,7 +79,7 @@ pub(crate) fn constant(ms: u64, count: u64) -> Quantiles {
 pub(crate) fn tail() -> Tail {
     let median_ns = Stages::of([10_000, 50_000, 0, 80_000, 40_000, 4_000]);
     let slowest_ns = Stages { journal: 2_000_000, ..median_ns };
-    let shares = Shares::of([2_000, 90, 14, 0, 0, 0, 0]);
+    let shares = Shares::of([2_000, 90, 14, 0, 0, 0, 0, 0]);
     Tail { traced: 30_000, median_ns, slowest_ns, slowest_mean_ns: 2_100_000, shares }
 }
 

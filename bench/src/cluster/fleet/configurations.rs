@@ -47,6 +47,12 @@ pub(super) fn configurations(
         let Distances { replicas_us, clients_us } = placement.delays_of(node.into());
         Distances { replicas_us: seating.by_member(replicas_us), clients_us }
     };
+    // The processes of a replica do not know of each other, so each gets an equal part of the limits.
+    let part_of = |disk: &model::Disk| {
+        let [syncs_per_s, bytes_per_s] =
+            [disk.syncs_per_s, disk.bytes_per_s].map(|it| it / f64::from(spec.groups));
+        model::Disk { syncs_per_s, bytes_per_s, ..disk.clone() }
+    };
     let configs = (0..spec.replicas).zip(addresses).map(|(node, address)| Config {
         cluster: cluster.clone(),
         node: seating.member(node),
@@ -61,6 +67,7 @@ pub(super) fn configurations(
         client_keys: vec![PublicKey::of(client)],
         data: format!("journal-{}", ProcessName { node, group }.stem()).into(),
         durability: spec.durability.clone(),
+        emulated_disk: spec.disks.get(usize::from(node)).map(part_of),
         loses_unsynced: spec.loses_unsynced,
         spares: spec.spares,
         first_start: true,

@@ -272,6 +272,7 @@ fn spec(trial: &Trial<'_>, clocks: &Clocks) -> anyhow::Result<FleetSpec> {
         spares: u16::try_from(faults.spares())?,
         loses_unsynced: faults.has(Kind::PowerLoss),
         durability: point.durability.name().into(),
+        disks: point.disks.clone(),
         seed: trial.seed().wrapping_add(u64::from(trial.repeats) << 32),
         emulated_link: faults.needs_links()
             || point.placement.as_ref().is_some_and(Placement::is_emulated)

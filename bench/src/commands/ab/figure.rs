@@ -27,22 +27,23 @@ pub struct Figure {
 impl Figure {
     /// All figures that the rows have. The first one, the processor time, is the primary one.
     pub fn all(rounds: &Rounds) -> Vec<Self> {
-        let together = |metric: &Quantity, role| {
-            Self::of(metric, role, "together", &rounds.together, |row| metric.comparable(row))
+        let of_stage = |stage, rounds, metric: &Quantity, role| {
+            Self::of(metric, role, stage, rounds, |new, old| change(new, old, |row| metric.comparable(row)))
         };
-        let alone = |metric: &Quantity, role| {
-            Self::of(metric, role, "alone", &rounds.alone, |row| metric.comparable(row))
+        let together = |metric, role| of_stage("together", &rounds.together, metric, role);
+        let latency = |quantile: &Quantity| {
+            Self::of(quantile, TAIL, "alone", &rounds.alone, |new, old| {
+                rule::change_of_quantile(quantile, new, old)
+            })
         };
-        let (name, tail) =
-            rule::tail(rounds.alone.iter().filter(|it| it.is_comparable()).flat_map(Round::versions));
-        let tail = Self::of(Quantity::P99, TAIL, "alone", &rounds.alone, tail);
+        let tail = rule::tail(rounds.alone.iter().filter(|it| it.is_comparable()).flat_map(Round::versions));
         let figures = [
             together(Quantity::CPU, Role::Primary),
             // Waiting costs no processor time. Throughput shows it, but is noisy, so only the loss of a half counts.
             together(Quantity::THROUGHPUT, Role::Guard { loss_min: LN_2 }),
-            alone(Quantity::CPU, Role::Guard { loss_min: MARGIN }),
-            alone(Quantity::P50, TAIL),
-            tail.map(|figure| Self { change: Change { name, ..figure.change }, ..figure }),
+            of_stage("alone", &rounds.alone, Quantity::CPU, Role::Guard { loss_min: MARGIN }),
+            latency(Quantity::P50).filter(|_| rounds.alone.iter().all(|it| !it.new.is_closed_loop())),
+            latency(tail),
             Self::when_idle(Quantity::FSYNCS, &rounds.idle),
             Self::when_idle(Quantity::MESSAGES, &rounds.idle),
         ];
@@ -55,10 +56,10 @@ impl Figure {
         role: Role,
         stage: &'static str,
         rounds: &[Round],
-        read: impl Fn(&Cell) -> Option<f64>,
+        change: impl Fn(&Cell, &Cell) -> Option<f64>,
     ) -> Option<Self> {
         let rounds = rounds.iter().filter(|round| round.is_comparable());
-        let differences = rounds.map(|round| round.differences(&read));
+        let differences = rounds.map(|round| round.differences(&change));
         let (changes, noise): (Vec<f64>, Vec<f64>) = differences.collect::<Option<_>>()?;
         let (estimate, noise) = (sign_flip(&changes)?, sign_flip(&noise)?);
         let change = Change { noise: noise.reach(), ..Change::of(metric, role, estimate) };
@@ -69,7 +70,8 @@ impl Figure {
     /// faster version has fewer operations at a time that can share them. So only the count of an idle system shows a regression.
     fn when_idle(metric: &Quantity, rounds: &[Round]) -> Option<Self> {
         let round = rounds.iter().find(|round| round.is_comparable())?;
-        let (change, noise) = round.differences(|row| Some(metric.comparable(row)?.max(COUNT_MIN)))?;
+        let count = |row: &Cell| Some(metric.comparable(row)?.max(COUNT_MIN));
+        let (change, noise) = round.differences(|new, old| change(new, old, count))?;
         let around = |value| Estimate { value, interval: value - noise.abs()..=value + noise.abs() };
         let change = Change::of(metric, Role::Guard { loss_min: MARGIN + noise.abs() }, around(change));
         Some(Self { stage: "idle", rounds: 1, change, noise: around(0.0) })
@@ -120,6 +122,12 @@ impl Figure {
             "noise": interval(&self.noise),
         })
     }
+}
+
+/// The logarithm of the ratio of a figure in two rows.
+fn change(new: &Cell, old: &Cell, read: impl Fn(&Cell) -> Option<f64>) -> Option<f64> {
+    let log = |row| read(row).filter(|value| *value > 0.0).map(f64::ln);
+    Some(log(new)? - log(old)?)
 }
 
 /// The comparisons as a table.

@@ -82,10 +82,9 @@ impl Round {
     }
 
     /// The new version against the mean of both measurements of the old one, and the old one against itself, as logarithms of ratios.
-    pub(super) fn differences(&self, of: impl Fn(&Cell) -> Option<f64>) -> Option<(f64, f64)> {
-        let log = |row| of(row).filter(|value| *value > 0.0).map(f64::ln);
-        let (old, old_again) = (log(&self.old)?, log(&self.old_again)?);
-        Some((log(&self.new)? - f64::midpoint(old, old_again), old_again - old))
+    pub(super) fn differences(&self, change: impl Fn(&Cell, &Cell) -> Option<f64>) -> Option<(f64, f64)> {
+        let to_both = f64::midpoint(change(&self.new, &self.old)?, change(&self.new, &self.old_again)?);
+        Some((to_both, change(&self.old_again, &self.old)?))
     }
 }
 

@@ -165,14 +165,33 @@ pub(super) const fn by_overload(spoiled: usize, old: usize, all: usize) -> Optio
     }
 }
 
-/// Reads a figure of a row.
-pub(super) type Reading = fn(&Cell) -> Option<f64>;
+/// The tail latency that all these rows have: the p99, or the maximum if one has too few answers for that.
+pub(super) fn tail<'a>(mut rows: impl Iterator<Item = &'a Cell>) -> &'static Quantity {
+    if rows.all(|row| row.response_ns.p99.is_some()) { Quantity::P99 } else { Quantity::MAX }
+}
 
-/// The name of the tail latency that all these rows have, and its reading: the p99, or the maximum if one has too few answers for that.
-pub(super) fn tail<'a>(mut rows: impl Iterator<Item = &'a Cell>) -> (&'static str, Reading) {
-    if rows.all(|row| row.response_ns.p99.is_some()) {
-        (Quantity::P99.stem(), |row| row.response_ns.p99.map(|ns| ns as f64))
-    } else {
-        ("max", |row| row.response_ns.max.map(|ns| ns as f64))
+/// The logarithm of the ratio of a quantile in two rows. One that pauses have set is only an upper bound of the system's own, so it shows
+/// no difference if it is the higher one.
+pub(super) fn change_of_quantile(quantile: &Quantity, new: &Cell, old: &Cell) -> Option<f64> {
+    let log = |row| quantile.of(row).filter(|ns| *ns > 0.0).map(f64::ln);
+    let change = log(new)? - log(old)?;
+    Some(if quantile.is_paused(if change > 0.0 { new } else { old }) { 0.0 } else { change })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_p99_that_pauses_have_set_counts_only_as_the_lower_one() {
+        let row = |(p99, added): (u64, u64)| {
+            let mut row = Cell::default();
+            (row.response_ns.p99, row.pauses.added_by_pauses_ns.p99) = (Some(p99), Some(added));
+            row
+        };
+        let factor =
+            |new, old| change_of_quantile(Quantity::P99, &row(new), &row(old)).unwrap().exp().round();
+        assert_eq!([factor((15, 0), (3, 0)), factor((150, 11), (15, 11))], [5.0, 10.0]);
+        assert_eq!([factor((15, 11), (3, 0)), factor((3, 0), (15, 11))], [1.0, 1.0]);
     }
 }

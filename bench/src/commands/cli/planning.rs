@@ -84,6 +84,7 @@ impl RunArgs {
             ("replicas", &cell.replicas),
             ("tolerate", &cell.tolerate),
             ("groups", &cell.groups),
+            ("disk", &cell.disk),
             ("key_distribution", &cell.key_distribution),
             ("read_fraction", &cell.read_fraction),
             ("delete_fraction", &cell.delete_fraction),

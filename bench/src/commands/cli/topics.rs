@@ -3,7 +3,10 @@
 use clap::Arg;
 
 const TOPICS: [(&str, &[&str]); 9] = [
-    ("Systems", &["system", "option", "replicas", "tolerate", "groups", "durability", "machine", "program"]),
+    (
+        "Systems",
+        &["system", "option", "replicas", "tolerate", "groups", "durability", "disk", "machine", "program"],
+    ),
     (
         "Workload",
         &[

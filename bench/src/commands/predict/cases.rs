@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use crate::cli::RunArgs;
 use crate::model::{Handicap, Pinning};
-use crate::plan::{Plan, PlanError};
+use crate::plan::{Plan, PlanError, invalid};
 
 /// Groups that are drawn, each with two systems.
 const DRAWN_GROUPS: usize = 15;
@@ -52,6 +52,9 @@ struct Group {
 /// The cells that the flags describe; or else the fixed cases, and those that the seed draws.
 pub(super) fn of(run: &RunArgs) -> Result<Vec<Case>, PlanError> {
     let given = run.plan()?;
+    if given.points.iter().any(|point| point.disk.is_some()) {
+        return Err(invalid("--validate".to_owned(), "it tests the model of the real disk: remove disk"));
+    }
     if run.plan.is_some() || (RunArgs { system: Vec::new(), ..run.clone() }).has_cell_flags() {
         return Ok(split("given", &given, None, Handicap::default(), false));
     }

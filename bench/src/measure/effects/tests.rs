@@ -9,6 +9,7 @@ use rand_pcg::Pcg64;
 use super::*;
 
 const MS: u64 = 1_000_000;
+const OPEN: Loop = Loop::Open { round_trip_ns: 0 };
 const START_NS: u64 = 5_000 * MS;
 
 /// Slices of 100 ms, whose operations are answered at equal distances.
@@ -40,7 +41,7 @@ impl Slices {
             offered,
             abandoned,
             slices: &[],
-            kind: Loop::Open,
+            kind: OPEN,
             answers: &self.answers,
             silence: Box::new(|from_ns, to_ns| (self.answers.longest_silence(from_ns, to_ns), 1.0)),
         }
@@ -76,14 +77,14 @@ fn recovery_ends_with_the_first_of_three_slices_with_usual_throughput() {
 
 #[test]
 fn a_fault_without_effect_on_clients_has_recovered_at_once() {
-    assert_eq!(effects_ms(&[100; 8], 350), (1, 0, Some(0)));
+    assert_eq!(effects_ms(&[100; 8], 350), (1, 0, Some(1)));
 }
 
 #[test]
 fn recovery_is_counted_after_an_effect_that_begins_late() {
     assert_eq!(effects_ms(&[100, 100, 100, 100, 100, 100, 0, 100, 100, 100], 200), (101, 100, Some(500)));
     // A slice above half of the usual throughput is not degraded.
-    assert_eq!(effects_ms(&[100, 100, 100, 100, 100, 60, 100, 100, 100], 200).2, Some(0));
+    assert_eq!(effects_ms(&[100, 100, 100, 100, 100, 60, 100, 100, 100], 200).2, Some(1));
 }
 
 #[test]
@@ -104,7 +105,7 @@ fn one_empty_slice_before_the_next_fault_does_not_hide_a_recovery() {
     assert_eq!((effects[0].recovered_ns, effects[0].degraded_ns), (Some(200 * MS), Some(300 * MS)));
 }
 
-/// Whether the silence was cut off, and the lower bound of the recovery, in a window of 1 s. Operations are
+/// Whether the silence was cut off, and the lower bound of the recovery, in a window of 1 s. A closed loop is
 /// answered once per millisecond, except in `silent_ms`.
 fn bounds_ms(silent_ms: Range<u64>, strikes: &[Strike]) -> (bool, Option<u64>) {
     let mut recorder = Recorder::new(window(&[0; 10]), 100 * MS);
@@ -114,10 +115,10 @@ fn bounds_ms(silent_ms: Range<u64>, strikes: &[Strike]) -> (bool, Option<u64>) {
         recorder.answered(Class::Write, times, false);
     }
     let mut faults = match strikes {
-        [] => Vec::from_iter(outage(&recorder, Loop::Open)),
-        _ => effects(strikes, &recorder, Loop::Open),
+        [] => Vec::from_iter(outage(&recorder, Loop::Closed)),
+        _ => effects(strikes, &recorder, Loop::Closed),
     };
-    describe_outages(&mut faults, strikes, &recorder, Loop::Open, |_| None);
+    describe_outages(&mut faults, strikes, &recorder, Loop::Closed, |_| None);
     let first = &faults[0];
     (first.is_cut_off, first.recovered_min_ns.map(|ns| ns / MS))
 }
@@ -163,7 +164,7 @@ fn the_p99_during_a_fault_is_that_of_the_operations_due_in_its_slices() {
         let times = Times { intended_ns, sent_ns: intended_ns, completed_ns: intended_ns + response_ns };
         recorder.answered(Class::Write, times, false);
     }
-    let effect = Trace::of(&recorder, Loop::Open).effects(&strikes(&[Some(420)])).remove(0);
+    let effect = Trace::of(&recorder, OPEN).effects(&strikes(&[Some(420)])).remove(0);
     assert_eq!(
         [effect.p99_before_ns, effect.p99_meanwhile_ns].map(|ns| ns.map(|ns| ns / MS)),
         [Some(1), Some(9)]
@@ -184,7 +185,7 @@ fn a_missed_fault_has_no_effects() {
     let missed = &effects[0];
     assert_eq!((missed.node, missed.at_ns, missed.until_ns, missed.unavailable_ns), (None, None, None, None));
     assert_eq!((missed.degraded_ns, missed.recovered_ns, missed.due_ns), (None, None, 500 * MS));
-    assert_eq!(effects[1].recovered_ns, Some(0));
+    assert_eq!(effects[1].recovered_ns, Some(MS));
 }
 
 #[test]
@@ -210,8 +211,7 @@ fn operations_that_were_given_up_leave_the_backlog() {
             _ => recorder.answered(Class::Write, times(intended_ns + 1), false),
         }
     }
-    let drained =
-        Trace::of(&recorder, Loop::Open).drained_ns((START_NS + 200 * MS, u64::MAX), START_NS + 400 * MS);
+    let drained = Trace::of(&recorder, OPEN).drained_ns((START_NS + 200 * MS, u64::MAX), START_NS + 400 * MS);
     assert_eq!(drained, Some(300 * MS));
 }
 
@@ -249,7 +249,7 @@ fn at_low_rate(rate_per_s: f64, seed: u64, answer_ms: impl Fn(u64) -> Result<u64
     answers
         .into_iter()
         .for_each(|(at_ms, due_ms)| recorder.answered(Class::Write, times_ms(due_ms, at_ms), false));
-    effects(&strikes(&[Some(3_000)]), &recorder, Loop::Open).remove(0)
+    effects(&strikes(&[Some(3_000)]), &recorder, OPEN).remove(0)
 }
 
 fn times_ms(due_ms: u64, ended_ms: u64) -> Times {
@@ -268,7 +268,7 @@ fn few_arrivals_in_a_slice_are_no_effect_of_a_fault() {
         let effect = at_low_rate(rate_per_s, seed, |due_ms| Ok(due_ms + latency_ms));
         assert_eq!(
             (effect.degraded_ns, effect.recovered_ns),
-            (Some(0), Some(0)),
+            (Some(0), effect.unavailable_ns),
             "{rate_per_s}/s, seed {seed}"
         );
     }
@@ -300,6 +300,21 @@ fn at_a_low_rate_a_system_that_gives_no_more_answers_has_not_recovered() {
 }
 
 #[test]
+fn a_later_stall_moves_neither_the_outage_nor_the_recovery_unless_the_fault_can_have_caused_it() {
+    let with_stall = |stall_ms: Range<u64>| {
+        let answer_ms = |due_ms| match due_ms {
+            3_000..3_200 => Ok(3_200),
+            _ if stall_ms.contains(&due_ms) => Ok(stall_ms.end),
+            _ => Ok(due_ms + 2),
+        };
+        let effect = at_low_rate(1_000.0, 1, answer_ms);
+        [effect.unavailable_ns, effect.recovered_ns].map(|ns| (ns.unwrap() + 50 * MS) / (100 * MS))
+    };
+    assert_eq!([0..0, 7_000..7_090, 7_000..8_000].map(with_stall), [[2, 2]; 3]);
+    assert_eq!(with_stall(3_400..4_000), [6, 10]);
+}
+
+#[test]
 fn a_slow_closed_loop_has_recovered_unless_its_answers_stay_slower() {
     let recovered_ns = |before_ms: u64, after_ms: u64| {
         let (mut recorder, mut due_ms) = (Recorder::new(window(&[0; 100]), 100 * MS), 0);
@@ -310,7 +325,7 @@ fn a_slow_closed_loop_has_recovered_unless_its_answers_stay_slower() {
         }
         effects(&strikes(&[Some(3_000)]), &recorder, Loop::Closed)[0].recovered_ns
     };
-    assert_eq!([recovered_ns(150, 150), recovered_ns(10, 30)], [Some(0), None]);
+    assert_eq!([recovered_ns(150, 150), recovered_ns(10, 30)], [Some(150 * MS), None]);
 }
 
 proptest! {
@@ -325,8 +340,9 @@ proptest! {
         prop_assert_eq!(effect.unavailable_ns.is_some(), span_ns > 0);
         prop_assert!(effect.unavailable_ns.unwrap_or(0) <= span_ns);
         prop_assert!(effect.recovered_ns.max(effect.degraded_ns).unwrap_or(0) <= span_ns);
-        // A whole slice without an answer is as long a silence at least.
-        let silent = trace.slices((trace.window.start_ns + at_ms * MS, trace.window.end_ns)).skip(1).any(|slice| completed[slice] == 0);
+        prop_assert!(effect.recovered_ns.is_none() || effect.recovered_ns >= effect.unavailable_ns);
+        // A whole slice without an answer, within the reach of the fault, is as long a silence at least.
+        let silent = trace.slices((trace.window.start_ns + at_ms * MS, trace.window.end_ns)).skip(1).take(4).any(|slice| completed[slice] == 0);
         prop_assert!(!silent || effect.unavailable_ns >= Some(100 * MS));
     }
 }

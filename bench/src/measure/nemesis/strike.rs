@@ -24,8 +24,12 @@ pub struct Strike {
     pub leader_after: Option<usize>,
     /// When it struck; `None` if it was missed.
     pub at_ns: Option<u64>,
-    /// When the replica that a change added had caught up.
+    /// When killed replicas were started again.
+    pub restarted_ns: Option<u64>,
+    /// When these, or the replica that a change added, had caught up.
     pub caught_up_ns: Option<u64>,
+    /// Whether restarted replicas were still catching up when the window ended.
+    pub is_behind: bool,
     /// When the fault was over; for killed replicas, when they served again.
     pub until_ns: Option<u64>,
     /// The groups whose leadership a transfer takes from its victim.
@@ -57,7 +61,9 @@ impl Strike {
             leader_before: None,
             leader_after: None,
             at_ns: None,
+            restarted_ns: None,
             caught_up_ns: None,
+            is_behind: false,
             until_ns: None,
             handed_over: Vec::new(),
             stopped_clients: Vec::new(),

@@ -9,8 +9,7 @@
 //! Stalls below 0.1 ms and bursts below 0.5 ms count as `network`. So do ordinary syncs of peers in runs of minutes, because a process
 //! keeps its 32,768 longest stalls. Waits for a processor are placed to within 4 ms.
 //!
-//! A pause of the host machine is known only from a load generator that oversleeps. In closed loops and on several host machines, the pause
-//! is attributed to whatever it interrupted, such as a sync.
+//! A pause of a host machine comes before all stalls of its processes, because it lengthens whatever it interrupts.
 //!
 //! If several replicas receive a request, its stages are those of the first one that answers. The wait for further answers counts as
 //! `network`.
@@ -26,6 +25,7 @@ use std::ops::Range;
 
 use qlab_host::trace::Passage;
 use qlab_loadgen::trace::Exchange;
+use qlab_probes::pauses::Pause;
 use qlab_report::format::tail::{Cause, Stages};
 use qlab_trace::{Stall, StallKind};
 
@@ -104,9 +104,9 @@ impl Way {
 pub(super) struct Timeline(BTreeMap<StallKind, Vec<Range<u64>>>);
 
 impl Timeline {
-    /// The stalls of a process whose clock is `ahead_ns` ahead.
-    pub(super) fn new<'a>(stalls: impl Iterator<Item = &'a Stall>, ahead_ns: u64) -> Self {
-        let mut timeline = Self::default();
+    /// The stalls of a process whose clock is `ahead_ns` ahead, and the pauses of its host machine, which are converted already.
+    pub(super) fn new<'a>(stalls: impl Iterator<Item = &'a Stall>, ahead_ns: u64, pauses: &[Pause]) -> Self {
+        let mut timeline = Self([(StallKind::Pause, pauses.to_vec())].into());
         for stall in stalls {
             let end_ns = stall.end_ns.wrapping_sub(ahead_ns);
             timeline.0.entry(stall.kind).or_default().push(end_ns.saturating_sub(stall.length_ns)..end_ns);
@@ -148,7 +148,6 @@ pub(super) struct Cluster {
     pub(super) elections_ns: Vec<u64>,
     pub(super) awaited_peers: usize,
     pub(super) are_answers_counted: bool,
-    pub(super) is_one_host: bool,
 }
 
 impl Cluster {
@@ -164,12 +163,11 @@ impl Cluster {
             |span: &Range<u64>, flight_ns: u64, suspects: &[(&Timeline, &[StallKind])], rest: Cause| {
                 let mut unexplained_ns = (span.end - span.start).saturating_sub(flight_ns);
                 times_ns[Cause::Network as usize] += span.end - span.start - unexplained_ns;
-                // On one host machine, a standstill that the load generator has noticed has stopped all processes.
-                let stolen = self.is_one_host.then_some((client, StallKind::Stolen));
+                let paused = suspects.iter().map(|(it, _)| (*it, StallKind::Pause));
                 let suspects =
                     suspects.iter().flat_map(|(it, kinds)| kinds.iter().map(move |kind| (*it, *kind)));
                 let mut left = vec![span.clone()];
-                for (timeline, kind) in stolen.into_iter().chain(suspects) {
+                for (timeline, kind) in paused.chain(suspects) {
                     let before_ns = length_ns(&left);
                     timeline.within(kind, span).iter().for_each(|stall| cut_out(&mut left, stall));
                     let explained_ns = unexplained_ns.min(before_ns - length_ns(&left));
@@ -193,7 +191,7 @@ impl Cluster {
         // If the replica has read an earlier copy, the later ones did not delay the answer.
         let last_sent_ns =
             if way.resent_ns < there.end { way.resent_ns.max(there.start) } else { there.start };
-        before_arrival(there.start..last_sent_ns, 0, &[], Cause::Retry);
+        before_arrival(there.start..last_sent_ns, 0, &[(client, &[])], Cause::Retry);
         before_arrival(
             last_sent_ns..there.end,
             flight.there_ns,
@@ -240,7 +238,11 @@ impl Cluster {
         let peers = self.replicas.iter().enumerate().filter(|(place, _)| *place != replica);
         let mut peers: Vec<&Timeline> = peers.map(|(_, peer)| peer).collect();
         peers.sort_by_cached_key(|peer| {
-            OF_JOURNAL.iter().map(|kind| length_ns(&peer.within(*kind, span))).sum::<u64>()
+            OF_JOURNAL
+                .iter()
+                .chain(&[StallKind::Pause])
+                .map(|kind| length_ns(&peer.within(*kind, span)))
+                .sum::<u64>()
         });
         peers.into_iter().take(self.awaited_peers).next_back()
     }
@@ -248,9 +250,8 @@ impl Cluster {
 
 const fn cause(kind: StallKind) -> Cause {
     match kind {
-        StallKind::Processor | StallKind::JournalProcessor | StallKind::Stolen | StallKind::Work => {
-            Cause::Processor
-        }
+        StallKind::Processor | StallKind::JournalProcessor | StallKind::Work => Cause::Processor,
+        StallKind::Pause => Cause::Pause,
         StallKind::Sync | StallKind::BlockingSync => Cause::Disk,
         StallKind::Snapshot => Cause::Snapshot,
         StallKind::Backlog => Cause::Backlog,
@@ -273,7 +274,7 @@ mod tests {
     ) -> Vec<(Cause, u64)> {
         let timeline = |stalls: &[(StallKind, u64, u64)]| {
             let stall = |&(kind, start_ns, end_ns)| Stall { kind, end_ns, length_ns: end_ns - start_ns };
-            Timeline::new(stalls.iter().map(stall).collect::<Vec<_>>().iter(), 0)
+            Timeline::new(stalls.iter().map(stall).collect::<Vec<_>>().iter(), 0, &[])
         };
         let cluster = Cluster {
             generators: vec![Timeline::default()],
@@ -281,7 +282,6 @@ mod tests {
             elections_ns: elections_ns.to_vec(),
             awaited_peers: 1,
             are_answers_counted: false,
-            is_one_host: true,
         };
         let exchange = Exchange { intended_ns: 0, sent_ns: 0, resent_ns: 0, completed_ns: 100 };
         let way = Way::new(0, &exchange, 0, &Passage { arrived_ns: 10, quorum_ns: 80, ..Passage::default() });
@@ -308,6 +308,13 @@ mod tests {
         let starved: &[_] = &[(StallKind::Sync, 10, 50), (StallKind::JournalProcessor, 15, 50)];
         let expected = [(Cause::Disk, 5), (Cause::Network, 60), (Cause::Processor, 35)];
         assert_eq!(blamed([&[], starved, starved], &[]), expected);
+    }
+
+    #[test]
+    fn a_pause_takes_its_time_from_the_stall_that_it_interrupts_unless_the_quorum_does_without_that_host() {
+        let paused: &[_] = &[(StallKind::Sync, 20, 80), (StallKind::Pause, 25, 75)];
+        assert_eq!(blamed([paused; 3], &[]), [(Cause::Disk, 10), (Cause::Network, 40), (Cause::Pause, 50)]);
+        assert_eq!(blamed([&[], &paused[1..], &[]], &[]), [(Cause::Network, 100)]);
     }
 
     #[test]

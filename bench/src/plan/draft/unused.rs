@@ -7,13 +7,14 @@ use qlab_machines::MachineKind;
 
 use super::{Draft, DraftCell, PlanError, invalid};
 use crate::plan::keys::{TOLERATE, TURN_LENGTH_KEY};
-use crate::plan::{Point, Sites, Subject};
+use crate::plan::{EmulatedDisk, Point, Sites, Subject};
 
 /// What a study with simulated nodes does without.
-const OF_PROCESSES: [&str; 8] = [
+const OF_PROCESSES: [&str; 9] = [
     "replicas",
     TOLERATE,
     "durability",
+    EmulatedDisk::KEY,
     "load",
     "value_bytes",
     "gossip.round_interval_ms",
@@ -84,6 +85,7 @@ impl Point {
             "keys" | "key_distribution" if self.requests().is_some() => "a workload without keys",
             Sites::LEADER if self.rotates_leader() => "leaders that rotate",
             "value_bytes" if self.machine.kind == MachineKind::Locks => "locks",
+            EmulatedDisk::KEY if !self.has_journal() => "the durability memory",
             "gather_us" if self.objective.is_none() && self.load.is_closed() => "a closed loop",
             "spin_us" if system.outsider().is_some() => system.name(),
             "pack" if system.outsider().is_some_and(|outsider| !outsider.packs) => system.name(),

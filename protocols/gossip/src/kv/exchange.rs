@@ -66,17 +66,17 @@ impl GossipStore {
     }
 
     /// Sends one batch of each exchange that is due. The next burst sends the next, so that clients are answered in between.
-    pub(super) fn continue_exchanges(&mut self) {
+    pub(super) fn continue_exchanges(&mut self, burst_bytes: usize) {
         for to in self.seat.peers().iter() {
             if self.peers[usize::from(to.0)].may_send(&self.config) {
-                let deltas = self.next_batch(to);
+                let deltas = self.next_batch(to, burst_bytes.min(self.config.batch_bytes));
                 self.outbox.push((to, Message::Deltas(deltas)));
             }
         }
     }
 
     /// The next batch of an exchange. It is empty if the window is full.
-    fn next_batch(&mut self, to: NodeId) -> Deltas {
+    fn next_batch(&mut self, to: NodeId, bytes_max: usize) -> Deltas {
         let after = self.cursor_at(self.peers[usize::from(to.0)].sent);
         let peer = &mut self.peers[usize::from(to.0)];
         let examined_max = if peer.has_room(&self.config) { EXAMINED_MAX.get() } else { 0 };
@@ -84,13 +84,12 @@ impl GossipStore {
         let expected_bytes =
             examined_max.min(until.saturating_sub(after.position) as usize) * self.registers.mean_bytes();
         // The last write of a full batch exceeds its size.
-        let mut writes = ItemsBuilder::with_capacity(
-            expected_bytes.min(self.config.batch_bytes + self.registers.mean_bytes()),
-        );
+        let mut writes =
+            ItemsBuilder::with_capacity(expected_bytes.min(bytes_max + self.registers.mean_bytes()));
         let lacks = |write: &Write| write.origin != to && !write.is_covered_by(&peer.knowledge);
         let mut size = Size::default();
         for (examined, register) in self.registers.after(after.position, lacks).enumerate() {
-            if examined == examined_max || writes.bytes() >= self.config.batch_bytes {
+            if examined == examined_max || writes.bytes() >= bytes_max {
                 until = register.position - 1;
                 break;
             }

@@ -14,6 +14,7 @@ use qlab_parts::{Configuration, OwnSessions};
 
 use super::feed::Position;
 use super::objects::Objects;
+use super::pacing::Pacing;
 use super::peer::Peer;
 use super::pulls::Pulls;
 use super::record::Change;
@@ -211,6 +212,7 @@ pub(super) fn recover(
         horizon: None,
         peers: seat.members.iter().map(|_| Peer::default()).collect(),
         pulls: Pulls::default(),
+        pacing: Pacing::default(),
         outbox: Vec::new(),
         sessions: OwnSessions::new(config.limits.sessions_max),
         unacknowledged: VecDeque::new(),

@@ -2,7 +2,7 @@
 //!
 //! Peers that are asked at the same time send the same writes. So after a request for a long exchange, those to other peers wait
 //! until it ends: the knowledge that they then carry covers most of these writes. An exchange is expected to be long if any peer
-//! has lately sent half a batch, and this peer has answered the last request.
+//! has lately sent as much as a burst may, and this peer has answered the last request.
 //!
 //! They wait only while its batches keep arriving, so a failed peer delays them little. They also wait for at most
 //! ten rounds, because a peer throttles its clients only during an exchange. A request that waits has the effect
@@ -13,6 +13,7 @@ use std::collections::VecDeque;
 use qlab_kernel::{NodeId, Time};
 
 use super::GossipStore;
+use super::pacing::BURST_BYTES_MIN;
 
 /// Rounds for which requests wait for one exchange, at most.
 const ROUNDS_MAX: u32 = 10;
@@ -67,7 +68,7 @@ impl GossipStore {
     pub(super) fn note_arrival(&mut self, now: Time, from: NodeId, bytes: usize) {
         let round = self.config.node.round_interval;
         self.peer(from).has_answered = true;
-        if 2 * bytes >= self.config.batch_bytes {
+        if bytes >= BURST_BYTES_MIN.get().min(self.config.batch_bytes.div_ceil(2)) {
             self.pulls.busy_until = now + round * BUSY_ROUNDS;
         }
         if let Some(long) = self.pulls.long.as_mut().filter(|long| long.peer == from && bytes > 0) {

@@ -64,6 +64,7 @@ impl GossipStore {
 
     fn accept(&mut self, now: Time, ticket: Ticket, batch: Batch, effects: &mut Effects<Self>) {
         self.peers.iter_mut().for_each(|peer| peer.charge(batch.len()));
+        self.pacing.note_writes(batch.len());
         self.on_request(now, ticket, Request::Write(batch), effects);
     }
 }

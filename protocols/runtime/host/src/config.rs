@@ -7,6 +7,7 @@ use std::time::Duration;
 use qlab_journal::SEGMENT_BYTES_DEFAULT;
 use qlab_kernel::limits::SESSIONS_MAX;
 use qlab_kernel::{NodeId, NodeSet, Seat};
+use qlab_os::model::Disk;
 use qlab_transport::{Fingerprint, Tuning};
 use serde::{Deserialize, Serialize};
 
@@ -46,6 +47,9 @@ pub struct Config {
     pub data: PathBuf,
     /// `fdatasync`, `buffered` or `memory`.
     pub durability: String,
+    /// The disk whose times its syncs take; `None` for the real one. `data` should then be on a file system in memory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub emulated_disk: Option<Disk>,
     /// Whether what the replica has not synced ends with its process, as in a power failure.
     #[serde(default)]
     pub loses_unsynced: bool,
@@ -111,7 +115,7 @@ pub struct Sizing {
     pub tuning: Tuning,
     /// Memory that the replica takes from the kernel before its first start, so that the load causes no page faults.
     pub warm_bytes: u64,
-    /// Whether it may be started again. If not, a modelled disk keeps no contents.
+    /// Whether it may be started again. If not, a modelled or emulated disk keeps no contents.
     pub may_restart: bool,
     /// The only processors that it uses; none for all.
     #[serde(skip_serializing_if = "Vec::is_empty")]

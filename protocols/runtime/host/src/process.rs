@@ -17,7 +17,7 @@ use qlab_journal::{
 use qlab_kernel::limits::{BURST_INPUTS_MAX, SESSIONS_CEILING};
 use qlab_kernel::{Lsn, NodeId, Protocol};
 use qlab_machines::{Application, MachineKind};
-use qlab_os::model::{self, Work};
+use qlab_os::model::{self, Work, disk::Emulator};
 use qlab_transport::{Endpoint, Identity, LinkControl, Options, ReplicaEntry, Roster, Socket};
 
 use crate::back_pressure::BackPressure;
@@ -231,15 +231,21 @@ fn open_disk(config: &Config) -> anyhow::Result<Box<dyn Disk + Send>> {
         }
         return Ok(Box::new(MemoryDisk::default()));
     }
-    check_start(config)?;
-    let files = FileDisk::open(&config.data)
-        .with_context(|| format!("cannot open the journal in {}", config.data.display()))?;
-    let disk: Box<dyn Disk + Send> = match durability {
-        _ if model::is_active() => {
-            Box::new(ModelledDisk::new(config.sizing.may_restart.then_some(files), durability))
-        }
-        Durability::Fdatasync => Box::new(files.bypassing_cache()),
-        _ => Box::new(files),
+    let files = || {
+        check_start(config)?;
+        FileDisk::open(&config.data)
+            .with_context(|| format!("cannot open the journal in {}", config.data.display()))
+    };
+    let contents = || config.sizing.may_restart.then(files).transpose();
+    let disk: Box<dyn Disk + Send> = match (&config.emulated_disk, durability) {
+        _ if model::is_active() => Box::new(ModelledDisk::new(contents()?, durability)),
+        (Some(disk), _) => Box::new(ModelledDisk::emulated(
+            Emulator::new(disk.clone(), config.seed),
+            contents()?,
+            durability,
+        )),
+        (None, Durability::Fdatasync) => Box::new(files()?.bypassing_cache()),
+        (None, _) => Box::new(files()?),
     };
     Ok(if config.loses_unsynced { Box::new(VolatileDisk::new(AnyDisk(disk))) } else { disk })
 }

@@ -1,18 +1,21 @@
-//! The disk of a replica in a prediction: writes and syncs take the virtual time of the model's disk.
+//! A disk whose writes and syncs take the time of a described one: virtual time in a prediction, and real time if it is emulated.
 
 use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
+use qlab_os::model::disk::Emulator;
 use qlab_os::model::{census, disk, uncharged};
 
 use crate::frame::BLOCK_BYTES;
 use crate::mark::MARK_SEGMENT;
 use crate::{Disk, Durability, FileDisk};
 
-/// A disk of the model in which its user runs.
+/// A disk of the model in which its user runs, or an emulated one.
 #[derive(Debug)]
 pub struct ModelledDisk {
+    /// `None` inside a model.
+    emulator: Option<Emulator>,
     /// Keeps the contents, without real syncs; `None` if they are never read.
     files: Option<FileDisk>,
     durability: Durability,
@@ -30,11 +33,27 @@ struct Segment {
 impl ModelledDisk {
     /// Without `files`, the disk is empty and forgets what is written.
     pub const fn new(files: Option<FileDisk>, durability: Durability) -> Self {
-        Self { files, durability, segments: BTreeMap::new() }
+        Self { emulator: None, files, durability, segments: BTreeMap::new() }
+    }
+
+    /// The same outside a model. `files` should be on a file system in memory.
+    pub const fn emulated(emulator: Emulator, files: Option<FileDisk>, durability: Durability) -> Self {
+        Self { emulator: Some(emulator), files, durability, segments: BTreeMap::new() }
+    }
+
+    fn write_synced(&mut self, bytes: usize, allocates: bool) -> io::Result<()> {
+        match &mut self.emulator {
+            Some(emulator) => emulator.write_synced(bytes, allocates)?,
+            None => disk::write_synced(bytes, allocates),
+        }
+        Ok(())
     }
 
     fn in_files<T: Default>(&mut self, call: impl FnOnce(&mut FileDisk) -> io::Result<T>) -> io::Result<T> {
         let Some(files) = &mut self.files else { return Ok(T::default()) };
+        if self.emulator.is_some() {
+            return call(files);
+        }
         uncharged(|| call(files)).inspect_err(|_| census::report(|census| census.file_errors += 1))
     }
 }
@@ -59,6 +78,7 @@ impl Disk for ModelledDisk {
         // A mark replaces the one before it.
         state.unsynced_bytes = bytes.len() + if segment == MARK_SEGMENT { 0 } else { state.unsynced_bytes };
         match self.durability {
+            _ if self.emulator.is_some() => {}
             _ if segment == MARK_SEGMENT => disk::write_cached(0),
             Durability::Buffered => disk::write_cached(bytes.len()),
             Durability::Fdatasync | Durability::Memory => {}
@@ -68,8 +88,9 @@ impl Disk for ModelledDisk {
 
     fn sync_data(&mut self, segment: u64) -> io::Result<()> {
         let Segment { written, allocated, unsynced_bytes } = self.segments.entry(segment).or_default();
-        disk::write_synced(std::mem::take(unsynced_bytes), std::mem::replace(allocated, *written) < *written);
-        Ok(())
+        let (bytes, allocates) =
+            (std::mem::take(unsynced_bytes), std::mem::replace(allocated, *written) < *written);
+        self.write_synced(bytes, allocates)
     }
 
     fn rename(&mut self, from: u64, to: u64) -> io::Result<()> {
@@ -84,7 +105,6 @@ impl Disk for ModelledDisk {
     }
 
     fn sync_directory(&mut self) -> io::Result<()> {
-        disk::write_synced(BLOCK_BYTES, true);
-        Ok(())
+        self.write_synced(BLOCK_BYTES, true)
     }
 }

@@ -15,8 +15,8 @@ pub enum StallKind {
     Processor,
     /// The thread of its journal was.
     JournalProcessor,
-    /// It overslept without waiting for a processor: its host machine stood still, as when a hypervisor withholds the processors.
-    Stolen,
+    /// Its host machine stood still. The laboratory adds these stalls; no process records them.
+    Pause,
     /// The thread of its journal wrote and synced.
     Sync,
     /// Its main thread did, and heard nothing meanwhile.

@@ -49,9 +49,14 @@ impl ProcessorWaits {
             return 0;
         }
         self.read_ns = now_ns;
-        let waited_ns =
-            self.schedstat.as_ref().and_then(read).or_else(model::waited_ns).unwrap_or(self.waited_ns);
+        let waited_ns = self.total_ns();
         waited_ns.saturating_sub(std::mem::replace(&mut self.waited_ns, waited_ns))
+    }
+
+    /// Reads the counter: the time of all waits of the thread.
+    #[must_use]
+    pub fn total_ns(&self) -> u64 {
+        self.schedstat.as_ref().and_then(read).or_else(model::waited_ns).unwrap_or(self.waited_ns)
     }
 }
 

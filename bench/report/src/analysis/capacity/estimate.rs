@@ -29,7 +29,8 @@ struct Window {
 
 impl Boundary {
     /// `None` unless a window has passed and another has failed. A short window counts only above all confirmations of its round.
-    /// Failures below the lowest rate that passed do not count: a system that batches is late at low rates.
+    /// Failures below the lowest rate that passed do not count: a system that batches is late at low rates. Nor do
+    /// failures through pauses.
     pub(super) fn of(cells: &[&Cell], objective: Objective) -> Option<Self> {
         let confirmations = cells.iter().filter(|cell| is_confirmation(cell));
         let confirmed_per_s = confirmations.filter_map(|cell| cell.offered_per_s).reduce(f64::max);
@@ -39,7 +40,7 @@ impl Boundary {
         for cell in cells.iter().filter(|cell| cell.offered_per_s >= lowest_per_s) {
             let obstacle = Obstacle::of(cell, objective);
             let counts = is_confirmation(cell) || cell.offered_per_s > confirmed_per_s;
-            if counts && obstacle != Some(Obstacle::Unchecked) {
+            if counts && !matches!(obstacle, Some(Obstacle::Unchecked | Obstacle::Pauses)) {
                 windows.push(Window { rate: cell.offered_per_s?.ln(), has_passed: obstacle.is_none() });
             }
         }

@@ -20,7 +20,7 @@ impl Capacity<'_> {
         let has_nearly_passed = |cell: &&Cell| {
             matches!(
                 Obstacle::of(cell, self.objective),
-                None | Some(Obstacle::Latency | Obstacle::HostMachine)
+                None | Some(Obstacle::Latency | Obstacle::HostMachine | Obstacle::Pauses)
             ) && self
                 .objective
                 .measured_ns(cell)

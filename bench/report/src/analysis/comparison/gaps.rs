@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::omission::{Omission, Omissions};
-use super::{Figure, Measured, base::difference, shift::Finding, side};
+use super::{Figure, Measured, base::difference, pauses, shift::Finding, side};
 use crate::analysis::doubt::Doubt;
 use crate::analysis::{
     quantity::Nature,
@@ -73,14 +73,16 @@ fn untested(side: Side<'_>, runs: [&Measured<'_>; 2], figures: &[Figure]) -> Opt
     {
         Some(Omission::FewRounds)
     } else {
-        lost_figures(side, runs)
+        lost_figures(side, runs).or_else(|| pauses::gap(side, runs))
     }
 }
 
 /// The figures that could decide, and that most rounds of the second run no longer have.
 fn lost_figures(side: Side<'_>, runs: [&Measured<'_>; 2]) -> Option<Omission> {
     let needed = runs[0].rounds_min(side).max(runs[1].rounds_min(side));
-    let deciding = runs[0].quantities(side).into_iter().filter(|it| it.nature() <= Nature::Cost);
+    let paused = pauses::quantiles(runs[1], side);
+    let deciding =
+        runs[0].quantities(side).into_iter().filter(|it| it.nature() <= Nature::Cost && !paused.contains(it));
     let lost = deciding.filter(|quantity| {
         let [before, after] = runs.map(|run| run.values(side, quantity).iter().flatten().count());
         before >= needed && after < needed && 2 * after <= runs[1].rounds_of(side).count()

@@ -21,6 +21,7 @@ pub(super) enum Omission {
     EndedEarly,
     LostRounds { flaws: Vec<&'static str>, lost: usize, all: usize },
     LostFigures(Vec<Quantity>),
+    Paused(Vec<Quantity>),
     Parameter { name: &'static str, before: String, after: String },
 }
 
@@ -57,6 +58,10 @@ impl Omission {
             Self::LostFigures(lost) => {
                 let names = Vec::from_iter(lost.iter().map(Quantity::name));
                 format!("the second run lacks \"{}\"", names.join("\", \""))
+            }
+            Self::Paused(quantiles) => {
+                let names = Vec::from_iter(quantiles.iter().map(Quantity::name)).join(" and ");
+                format!("{names} rose far, but pauses of the machine leave too few rounds for a test")
             }
             Self::Parameter { name, before, after } => format!("{name} changed from {before} to {after}"),
         }

@@ -1,5 +1,6 @@
 mod alarms;
 mod guards;
+mod pauses;
 
 use super::{shift::Finding, *};
 use crate::analysis::{bases::DEFAULT, ratios::FLOOR};

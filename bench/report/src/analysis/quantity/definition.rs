@@ -20,6 +20,8 @@ pub(super) struct Definition {
     pub(super) is_compared: fn(&Cell) -> bool,
     /// Whether it is a latency of some operations, of which the row does not say how many failed.
     pub(super) is_latency: bool,
+    /// The thousandths of a quantile whose source does not state them.
+    pub(super) per_mille: Option<u64>,
     pub(super) join: Join,
     /// The tables that have a column for it, if a row has a value.
     pub(super) tables: &'static [Section],
@@ -100,6 +102,7 @@ pub(super) const fn figure(
         slack: 0.0,
         is_compared: |_| true,
         is_latency: false,
+        per_mille: None,
         join: if matches!(source, Source::Share(_)) { Join::Total } else { Join::Median },
         tables: &[],
         has_column: |_| true,
@@ -161,6 +164,10 @@ impl Definition {
 
     pub(super) const fn latency(self) -> Self {
         Self { is_latency: true, ..self }
+    }
+
+    pub(super) const fn quantile(self, per_mille: u64) -> Self {
+        Self { per_mille: Some(per_mille), ..self.latency() }
     }
 }
 

@@ -9,7 +9,7 @@ use super::source::{Source::*, real};
 use crate::analysis::capacity::visible_p99_ns;
 use crate::format::metrics::Unit::{Count, Microseconds, Nanoseconds, Number};
 use super::bounds;
-use crate::format::{congestion::limiting_share, latencies::Times::*, metrics::*, numbers::ratio};
+use crate::format::{congestion::limiting_share, latencies::Times::*, metrics::*, numbers::ratio, pauses::has_set};
 use crate::{Cell, FaultEffect, Gossip, Verdict};
 
 /// Small virtual machines often pause for so long.
@@ -73,11 +73,11 @@ pub(super) static LIST: &[Definition] = &[
     figure("unavailable client", "unavailable_client_ns", CLIENT_PART, Context, Fault(every, |it, _| real(it.client_ns))).slack(PAUSE_NS).on(&[Faults]),
     figure("below half", "degraded_ns", DEGRADED, Wait, Fault(every, |it, _| real(it.degraded_ns))).cut_off(bounds::of_degradation).slack(SLICE_NS).on(&[Faults]),
     figure("recovered", "recovered_ns", RECOVERED, Wait, Fault(every, |it, _| real(it.recovered_ns))).cut_off(bounds::of_recovery).slack(SLICE_NS).on(&[Faults]),
-    figure("unrecovered", "unrecovered", own(Count, "faults after which the throughput did not become normal again"), Failure, Whole(|it| it.unrecovered())).compared_if(|it| it.fault_schedule.is_some()).join(Total),
+    figure("unrecovered", "unrecovered", own(Count, "faults after which the system did not recover"), Failure, Whole(|it| it.unrecovered())).compared_if(|it| it.fault_schedule.is_some()).join(Total),
     figure("meanwhile", "meanwhile_per_s", MEANWHILE, Detail, Fault(every, |it, row| it.answered_per_s(row.measure_ms))).better(More).on(&[Faults]),
-    figure("caught up", "caught_up_ns", CAUGHT_UP, Wait, Fault(adds_replica, |it, _| real(it.caught_up_ns))).slack(PAUSE_NS).on(&[Faults]),
-    figure("p99 before", "p99_before_ns", P99_BEFORE, Detail, Fault(every, |it, _| real(it.p99_before_ns))).slack(PAUSE_NS).latency().on(&[Faults]).if_any(changes_voters),
-    figure("p99 meanwhile", "p99_meanwhile_ns", P99_MEANWHILE, Detail, Fault(every, |it, _| real(it.p99_meanwhile_ns))).slack(PAUSE_NS).latency().on(&[Faults]).if_any(changes_voters),
+    figure("caught up", "caught_up_ns", CAUGHT_UP, Wait, Fault(catches_up, |it, _| real(it.caught_up_ns))).slack(PAUSE_NS).on(&[Faults]),
+    figure("p99 before", "p99_before_ns", P99_BEFORE, Detail, Fault(every, |it, _| real(it.p99_before_ns))).slack(PAUSE_NS).quantile(990).on(&[Faults]).if_any(changes_voters),
+    figure("p99 meanwhile", "p99_meanwhile_ns", P99_MEANWHILE, Detail, Fault(every, |it, _| real(it.p99_meanwhile_ns))).slack(PAUSE_NS).quantile(990).on(&[Faults]).if_any(changes_voters),
     figure("failed in fault", "failed_in_fault", own(Count, "operations without a result that are due to one fault"), Context, Fault(every, |it, row| attributes_failures(row).then_some(it.failed as f64))).join(Total),
     // Decisions of single values, and locks.
     figure("round trips/decision", "round_trips_per_decision", ROUND_TRIPS, Cost, Real(|it| it.round_trips_per_decision)).on(&[Main]),
@@ -134,18 +134,18 @@ pub(super) static LIST: &[Definition] = &[
     // Sites.
     figure("mean of all sites", "sites_mean_ns", SITES_MEAN, Detail, Real(|it| it.mean_of_sites_ns())).latency(),
     figure("site mean", "site_mean_ns", WORST_MEAN, Wait, Site(|it| it.mean_ns)).slack(TIMER_NS).latency(),
-    figure("worst site p99", "worst_site_p99_ns", WORST_P99, Detail, Whole(|it| it.worst_site()?.response_ns.p99)).latency(),
+    figure("worst site p99", "worst_site_p99_ns", WORST_P99, Detail, Whole(|it| it.worst_site()?.response_ns.p99)).quantile(990),
     expected("site read expected", "site_read_expected_ns", READ_EXPECTED, Site(|it| it.expected_read_ns.filter(|_| it.read_ns.count > 0))).on(&[Sites]),
-    figure("site read p50", "site_read_p50_ns", READ_P50, Detail, Site(|it| it.read_ns.p50)).slack(TIMER_NS).latency().on(&[Sites]),
-    figure("site read p99", "site_read_p99_ns", READ_P99, Detail, Site(|it| it.read_ns.p99)).slack(TIMER_NS).latency().on(&[Sites]),
+    figure("site read p50", "site_read_p50_ns", READ_P50, Detail, Site(|it| it.read_ns.p50)).slack(TIMER_NS).quantile(500).on(&[Sites]),
+    figure("site read p99", "site_read_p99_ns", READ_P99, Detail, Site(|it| it.read_ns.p99)).slack(TIMER_NS).quantile(990).on(&[Sites]),
     expected("site write expected", "site_write_expected_ns", WRITE_EXPECTED, Site(|it| it.expected_write_ns.filter(|_| it.write_ns.count > 0))).on(&[Sites]),
-    figure("site write p50", "site_write_p50_ns", WRITE_P50, Detail, Site(|it| it.write_ns.p50)).slack(TIMER_NS).latency().on(&[Sites]),
-    figure("site write p99", "site_write_p99_ns", WRITE_P99, Detail, Site(|it| it.write_ns.p99)).slack(TIMER_NS).latency().on(&[Sites]),
+    figure("site write p50", "site_write_p50_ns", WRITE_P50, Detail, Site(|it| it.write_ns.p50)).slack(TIMER_NS).quantile(500).on(&[Sites]),
+    figure("site write p99", "site_write_p99_ns", WRITE_P99, Detail, Site(|it| it.write_ns.p99)).slack(TIMER_NS).quantile(990).on(&[Sites]),
     figure("site unavailable", "site_unavailable_ns", UNAVAILABLE, Wait, Loss(|it| it.unavailable_ns)).slack(PAUSE_NS).on(&[Losses]),
     figure("site unavailable protocol", "site_unavailable_protocol_ns", PROTOCOL_PART, Context, Loss(|it| it.protocol_ns())).slack(PAUSE_NS).on(&[Losses]),
     figure("site unavailable client", "site_unavailable_client_ns", CLIENT_PART, Context, Loss(|it| it.client_ns)).slack(PAUSE_NS).on(&[Losses]),
-    figure("p50 after", "p50_after_ns", P50_AFTER, Detail, Loss(|it| it.after_ns.p50)).latency().on(&[Losses]),
-    figure("p99 after", "p99_after_ns", P99_AFTER, Detail, Loss(|it| it.after_ns.p99)).latency().on(&[Losses]),
+    figure("p50 after", "p50_after_ns", P50_AFTER, Detail, Loss(|it| it.after_ns.p50)).quantile(500).on(&[Losses]),
+    figure("p99 after", "p99_after_ns", P99_AFTER, Detail, Loss(|it| it.after_ns.p99)).quantile(990).on(&[Losses]),
     // What the members of a product report.
     figure("sync mean", "server_sync_mean_ns", SYNC_MEAN, Context, Whole(|it| it.server?.sync_mean_ns)).on(&[Server]),
     figure("sync p99", "server_sync_p99_ns", SYNC_P99, Context, Whole(|it| it.server?.sync_p99_ns)).on(&[Server]),
@@ -205,6 +205,9 @@ pub(super) static LIST: &[Definition] = &[
     // Retries and congestion.
     figure("retries in fault", "retries_in_fault", FAULT_RETRIES, Context, Fault(every, |it, _| real(it.retries))).on(&[Faults]),
     figure("congested", "congested_share", CONGESTED, Context, Real(|it| it.congested_share)).form(percent::<0>).compared_if(|_| false).on(&[Main]).if_any(|it| limiting_share(it).is_some()),
+    // Pauses of the host machines.
+    figure("paused", "paused_share", PAUSED, Context, Real(|it| it.pauses.paused_share)).form(percent::<1>).compared_if(|_| false).on(&[Main]).if_any(has_paused_quantile),
+    figure("longest pause", "longest_pause_ns", LONGEST_PAUSE, Context, Whole(|it| it.pauses.longest_pause_ns)).compared_if(|_| false).on(&[Main]).if_any(has_paused_quantile),
 ];
 
 /// The metric of a figure that no file stores.
@@ -229,6 +232,11 @@ pub(crate) fn divided<'a>(cell: &Cell, counter: &'a str) -> Option<(Option<&'a s
 /// A run that was read without its slices does not.
 fn attributes_failures(cell: &Cell) -> bool {
     cell.failed() == 0 || cell.faults.iter().any(|it| it.failed > 0)
+}
+
+fn has_paused_quantile(cell: &Cell) -> bool {
+    let mut quantiles = cell.response_ns.with_shares().into_iter();
+    quantiles.any(|(per_mille, ns)| ns.is_some_and(|ns| has_set(cell.pauses.added_ns(per_mille), ns as f64)))
 }
 
 fn changes_voters(cell: &Cell) -> bool {
@@ -260,6 +268,7 @@ fn every(_: &FaultEffect) -> bool {
     true
 }
 
-fn adds_replica(fault: &FaultEffect) -> bool {
-    fault.is_change() && fault.kind != "shrink"
+/// A replica that restarts has that time only in some systems.
+fn catches_up(fault: &FaultEffect) -> bool {
+    fault.is_change() && fault.kind != "shrink" || fault.caught_up_ns.is_some()
 }

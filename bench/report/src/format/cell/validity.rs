@@ -34,7 +34,8 @@ pub enum Reason {
     /// The load generator was the bottleneck: its thread used more than 90 % of a core, and in an open loop it also lagged. Or it had
     /// as many unanswered requests as it allows, while the system had no long queue. The throughput is a lower bound.
     GeneratorBound,
-    /// Requests of an open loop were sent later than they were due: the p99 of the lag is above half of that of the response time.
+    /// Requests of an open loop were sent later than they were due: the p99 of the lag is above half of that of the response time,
+    /// both without what pauses have added.
     LateSend,
     /// The answers in the first and the last third of the window differ by more than 20 %, beyond any difference of the operations due.
     /// Or an open loop got fewer answers than 98 % of the operations due, of which three may be in progress. Or its median response

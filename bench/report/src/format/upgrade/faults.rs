@@ -3,7 +3,10 @@
 //! Those runs do not say which times were cut off, and one empty slice made them miss a recovery. Their files
 //! stay as they are. The slices lack the promptness of answers, so at a low rate a recovery can stay missed.
 
-use crate::format::{faults::milliseconds, recovery::Recovery};
+use crate::format::{
+    faults::milliseconds,
+    recovery::{Recovery, State},
+};
 use crate::{Cell, FaultEffect, OUTAGE, OVERLOAD_KIND, Slice};
 
 const MS: u64 = 1_000_000;
@@ -66,7 +69,7 @@ fn complete_fault(fault: &mut FaultEffect, span: &[Slice], usual: f64) {
     let since_strike = |slice: usize| {
         start_ns(first).saturating_add(slice_ns.saturating_mul(slice as u64)).saturating_sub(at_ns)
     };
-    match Recovery::of(&Vec::from_iter(span.iter().map(|slice| slice.operations as f64 / usual))) {
+    match Recovery::of(&Vec::from_iter(span.iter().map(|slice| State::of(slice.operations as f64 / usual)))) {
         Recovery::At(slice) => fault.recovered_ns = Some(since_strike(slice)),
         Recovery::NotBefore(slice) => {
             fault.recovered_min_ns = Some(since_strike(slice));

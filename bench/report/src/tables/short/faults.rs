@@ -62,7 +62,7 @@ pub(super) fn layout(view: &View<'_>, form: Form) -> Option<Layout> {
     let has_one_load = faults.iter().all(|it| it.line.first.load == *load);
     let lines_shown = faults.iter().filter(|it| it.place == 0).count();
     let caption = format!(
-        "{}unavailable: longest time without a response; recovered: start of the first 100 ms with normal throughput{}. {}{}{}",
+        "{}unavailable: longest time without a response; recovered: until backlog and latency were normal{}. {}{}{}",
         if has_one_load { format!("Load {load}; ") } else { String::new() },
         if is_cut_off { "; ≥: cut off by the next fault or the end of the window" } else { "" },
         if lines.iter().all(|it| it.failed() == 0) { "No operation failed. " } else { "" },

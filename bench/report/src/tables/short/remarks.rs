@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::names;
 use crate::View;
 use crate::analysis::{causes::causes, configurations::configurations, objective::Objective};
-use crate::tables::{notes::disturbances, server, usage};
+use crate::tables::{notes, server, usage};
 use crate::{Cell, Reason, Validity};
 
 const REMARKS_MAX: usize = 3;
@@ -16,10 +16,11 @@ pub(crate) fn remarks(all: &View<'_>) -> Vec<String> {
     let view = &super::plain(all);
     let remarks = [
         doubts(view),
+        notes::pauses(view),
         usage::bottleneck(view),
         server::sentence(view),
         longest_tail(view),
-        disturbances(view),
+        notes::disturbed_cycles(view),
     ];
     remarks.into_iter().flatten().take(REMARKS_MAX).collect()
 }

@@ -166,19 +166,30 @@ impl Row {
             .filter(|_| rounds.len() > 1 && rounds.iter().all(has_answers))
     }
 
+    /// Whether pauses have set the higher value of a quantile in a round.
+    fn is_decided_by_pauses(&self, metric: &Quantity) -> bool {
+        let mut pairs = self.rounds.iter().filter_map(|pair| pair.old.as_ref().zip(pair.new.as_ref()));
+        pairs.any(|(old, new)| metric.is_paused(if metric.of(new) > metric.of(old) { new } else { old }))
+    }
+
     /// The change of a primary figure, as one of so many.
     fn primary(&self, metric: &Quantity, figure: TurnFigure, figures: usize) -> Option<Change> {
+        if self.is_decided_by_pauses(metric) {
+            return None;
+        }
         let among = |figures: usize| self.change(figure, 1.0 - ERROR_MAX / figures as f64);
         Some(Change { among_all: among(figures)?, ..Change::of(metric, Role::Primary, among(1)?) })
     }
 
     /// The change of its tail latency, as one of so many rows; `None` if a round lacks it.
     fn tail(&self, rows: usize) -> Option<Change> {
-        let (name, read) = rule::tail(self.cells().map(|(_, cell)| cell));
-        let ratio = |pair: &Pair| Some(read(pair.new.as_ref()?)? / read(pair.old.as_ref()?)?);
+        let tail = rule::tail(self.cells().map(|(_, cell)| cell));
+        let ratio = |pair: &Pair| {
+            rule::change_of_quantile(tail, pair.new.as_ref()?, pair.old.as_ref()?).map(f64::exp)
+        };
         let ratios = self.rounds.iter().map(ratio).collect::<Option<Vec<f64>>>()?;
         let among = |rows: usize| ratio_of_rounds(&ratios, 1.0 - ERROR_MAX / rows as f64);
-        Some(Change { name, among_all: among(rows)?, ..Change::of(Quantity::P99, TAIL, among(1)?) })
+        Some(Change { among_all: among(rows)?, ..Change::of(tail, TAIL, among(1)?) })
     }
 }
 
@@ -308,8 +319,15 @@ impl<'a> Judgement<'a> {
         for &(row, (metric, figure)) in &wanted {
             match row.primary(metric, figure, wanted.len()) {
                 Some(change) => figures.push(Figure::of(row, Change { margin, ..change })),
-                None => answers
-                    .push((Answer::CannotTell, format!("{}: {} is unknown.", row.name(), metric.name()))),
+                None => {
+                    let state = if row.is_decided_by_pauses(metric) {
+                        "set by pauses of the machine"
+                    } else {
+                        "unknown"
+                    };
+                    answers
+                        .push((Answer::CannotTell, format!("{}: {} is {state}.", row.name(), metric.name())));
+                }
             }
         }
         let not_judged =

@@ -3,6 +3,9 @@
 //! A thread waits twice for a durable write, as in Linux: for the transfer, and for the flush. Transfers share the disk's bandwidth, flushes
 //! its syncs per second, and each takes half of the time of a sync besides.
 
+mod emulator;
+
+pub use self::emulator::Emulator;
 use super::queue::{Queue, time_ns};
 use super::scheduler::{Action, Request};
 use super::steps::{call, end_step};
@@ -49,8 +52,17 @@ impl Model {
     /// Returns when a request will be done that takes `latency_ns` once it is served.
     pub(super) fn submit(&mut self, seat: usize, request: Request, latency_ns: u64) -> u64 {
         let (place, now_ns) = (self.hardware.seats[seat].disk, self.now_ns);
-        let (disk, DiskState { transfers, flushes, device, done_ns }) =
-            (&self.hardware.disks[place], &mut self.disks[place]);
+        self.syncing[seat].syncs += u64::from(matches!(request, Request::Flush { .. }));
+        let end_ns = self.disks[place].submit(&self.hardware.disks[place], now_ns, request, latency_ns);
+        self.syncing[seat].waits.book(now_ns, end_ns - now_ns);
+        end_ns
+    }
+}
+
+impl DiskState {
+    /// [`Model::submit`], at any time of any clock.
+    fn submit(&mut self, disk: &Disk, now_ns: u64, request: Request, latency_ns: u64) -> u64 {
+        let Self { transfers, flushes, device, done_ns } = self;
         // The turn of a flush is part of the time of a sync, so it delays only the requests after it.
         let (queue, own_ns, turn_ns) = match request {
             Request::Transfer { bytes } => (transfers, time_ns(bytes, disk.bytes_per_s), 0),
@@ -65,8 +77,6 @@ impl Model {
         let waking_ns = disk.waking_ns * now_ns.saturating_sub(*done_ns).min(Disk::REST_NS) / Disk::REST_NS;
         let end_ns = start_ns + own_ns + waking_ns + latency_ns;
         *done_ns = end_ns.max(*done_ns);
-        self.syncing[seat].waits.book(now_ns, end_ns - now_ns);
-        self.syncing[seat].syncs += u64::from(matches!(request, Request::Flush { .. }));
         end_ns
     }
 }

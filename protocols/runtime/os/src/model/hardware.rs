@@ -82,8 +82,10 @@ pub struct Disk {
     /// What it takes longer after the disk has been idle for [`Disk::REST_NS`].
     pub waking_ns: u64,
     /// May be infinite.
+    #[serde(deserialize_with = "limit")]
     pub syncs_per_s: f64,
-    /// The bandwidth of writes.
+    /// The bandwidth of writes; may be infinite.
+    #[serde(deserialize_with = "limit")]
     pub bytes_per_s: f64,
     /// Whether transfers and flushes wait for each other, as in one device. Otherwise the two limits are quotas.
     pub is_serial: bool,
@@ -92,6 +94,11 @@ pub struct Disk {
 impl Disk {
     /// The idle time after which a disk must wake.
     pub const REST_NS: u64 = 1_000_000;
+}
+
+/// JSON has `null` for infinity.
+fn limit<'de, D: serde::Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
+    Ok(Option::deserialize(from)?.unwrap_or(f64::INFINITY))
 }
 
 /// Processor time of a system call, in nanoseconds.
