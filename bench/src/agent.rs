@@ -33,6 +33,7 @@ use qlab_loadgen::run::{Moment, Outcome, Taken};
 use qlab_probes::effort::Effort;
 use qlab_probes::path::{Exchange, Responder};
 use qlab_probes::pauses::CorePauses;
+use qlab_probes::sampler::Stack;
 use qlab_products::client::Failure;
 use qlab_products::contact::Contact;
 use qlab_products::product::Member;
@@ -139,6 +140,10 @@ pub enum Order {
     Witness,
     /// Report the pauses of the host machine since the first such order.
     Pauses,
+    /// Report whether `perf` can sample there.
+    TryPerf,
+    /// A step in the profile of the replicas.
+    Profile(Profiling),
     /// Report the share of the processor time that a hypervisor withholds from a fixed probe.
     ProbeSteal,
     /// Keep the processors busy with this many threads until the replicas are stopped.
@@ -203,6 +208,19 @@ pub enum Order {
         /// The time of the laboratory.
         sent_ns: u64,
     },
+}
+
+/// The steps of a profile, in their order.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum Profiling {
+    /// Prepare for a window of this length, and report whether that has succeeded.
+    Attach(Duration),
+    /// The window begins.
+    Begin,
+    /// It ends.
+    End,
+    /// Report the stacks.
+    Report,
 }
 
 /// Names the process that a replica has in a group. A member of a product has only that of group 0.
@@ -293,6 +311,12 @@ pub enum Report {
     Witnessed(Option<Noise>),
     /// Answers [`Order::Pauses`], by the clock of this host machine; `None` if its kernel cannot measure them.
     Paused(Option<CorePauses>),
+    /// Answers [`Order::TryPerf`] and [`Profiling::Attach`].
+    Attached(Result<(), String>),
+    /// Answers [`Profiling::Report`].
+    Stacks(Vec<(ProcessName, Vec<Stack>)>),
+    /// The profile of a load that has ended.
+    LoadStacks(Vec<Stack>),
     /// Answers [`Order::ProbeSteal`].
     Stolen(f64),
     /// Answers [`Order::Turn`].

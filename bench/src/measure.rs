@@ -16,7 +16,8 @@
 //! | `evidence` | the answers without which a verdict could not fail |
 //! | [`row`], [`validity`] | its row, and the doubts about it |
 //! | `busiest` | the highest use of a group, a process, a machine, a journal and a link |
-//! | `sites` | its figures for each site of clients |
+//! | `sites`, `sizes` | its figures for each site of clients, and for each size of values |
+//! | `profile` | where its CPU time went |
 //! | [`tail`] | where the time of its requests went |
 //! | `simulated` | tests of whole measurements with counted steps |
 //! | [`expected`] | cost and latency by the protocol's formulas |
@@ -34,11 +35,13 @@ pub mod load;
 pub mod nemesis;
 mod pauses;
 pub mod probes;
+pub(crate) mod profile;
 pub mod row;
 pub(crate) mod saturation;
 #[cfg(test)]
 mod simulated;
 mod sites;
+mod sizes;
 pub mod tail;
 pub(crate) mod turns;
 pub mod validity;
@@ -65,11 +68,12 @@ use self::live::Live;
 use self::nemesis::Strike;
 use self::probes::spread::visibility::Visibility;
 use self::probes::{Evidence, Probe, Probed};
+use self::profile::Profile;
 use self::tail::{Distances, Explained, Traced, Traces};
 use self::turns::Line;
 use self::watcher::{Concluded, Watcher};
 use self::window::Window;
-use crate::agent::ProcessName;
+use crate::agent::{ProcessName, Profiling};
 use crate::cluster::{self, Claims};
 use crate::hosts::clock::Readings;
 use crate::model::Seen;
@@ -98,6 +102,8 @@ pub struct Measurement {
     pub(crate) probed_stolen_share: Option<f64>,
     /// Where the time of the requests went; `None` if the replicas are not the laboratory's own, or if there is no load.
     pub explained: Option<Explained>,
+    /// Empty unless the cell is profiled.
+    pub(crate) profile: Profile,
     /// Some of the operations of the window.
     pub sample: Vec<Sampled>,
     /// The course of each fault of the cell's schedule.
@@ -209,7 +215,7 @@ fn carry_out(
             used.leads = None;
         }
     }
-    let Loaded { mut outcome, by_site, packed, interference: at_generators } = loaded;
+    let Loaded { mut outcome, by_site, packed, interference: at_generators, stacks } = loaded;
     // The judge waits for pieces as long as the specification holds a sender.
     drop(loading);
     let places = &point.generator_places;
@@ -256,6 +262,8 @@ fn carry_out(
     let statuses =
         needs_leaders.then(|| cluster.statuses()).filter(|it| it.is_ok() || !is_violated).transpose()?;
     let leaders = nemesis::leaders(&statuses.unwrap_or_default(), cluster.replicas());
+    let of_replicas = profile::step(trial, &mut *cluster, Profiling::Report)
+        .or_else(|it| is_violated.then(Vec::new).ok_or(it))?;
     let claims = cluster.claims();
     let not_removed = cluster.stop().err().map(|error| format!("{error:#}"));
     let has_left_keys = not_removed.is_some() && point.running.is_some();
@@ -271,6 +279,7 @@ fn carry_out(
     remarks.extend((!judgement.explanation.is_empty()).then(|| judgement.explanation.clone()));
     let parts = window.turns.as_ref().map_or(vec![outcome.recorder.window()], |turns| turns.spans.clone());
     let measured = Measurement {
+        profile: Profile::of(stacks, of_replicas, &window.used),
         pauses: conditions.pauses.figures(&parts, &outcome, point.objective),
         explained: traces.map(|traces| explain(trial, &outcome, traces, &conditions, &strikes)),
         outcome,

@@ -49,12 +49,15 @@ mod options;
 mod outside;
 mod point;
 mod preset;
+mod profile;
 mod running;
 mod scalar;
 mod sites;
 mod size;
+mod sizes;
 mod slo;
 mod subject;
+mod swaps;
 mod system;
 mod turns;
 mod workload;
@@ -76,7 +79,7 @@ pub use draft::{Draft, PLAN_KEYS, PlanError, flag};
 pub(crate) use draft::{has_ratios, invalid};
 pub(crate) use duration::{HEAVY_BYTES, REST};
 pub(crate) use failover::Failover;
-pub use faults::{Change, Effect, End, Fault, Kind, OVERLOAD, Random, Schedule, Victim};
+pub use faults::{Change, Effect, End, Factor, Fault, Kind, Random, Schedule, Victim};
 pub use gossip::GossipSetup;
 pub(crate) use groups::SEGMENT_BYTES_MIN;
 pub(crate) use hosts::CONTROLLER;
@@ -104,7 +107,7 @@ use crate::common::files::{is_path, read_file};
 pub const MAIN_JOB: &str = "comparison";
 
 /// The plans inside the program, by name.
-const EMBEDDED: [(&str, &str); 50] = [
+const EMBEDDED: [(&str, &str); 51] = [
     (MAIN_JOB, include_str!("../plans/comparison.toml")),
     ("quick", include_str!("../plans/quick.toml")),
     ("floor", include_str!("../plans/floor.toml")),
@@ -128,6 +131,7 @@ const EMBEDDED: [(&str, &str); 50] = [
     ("lost-region", include_str!("../plans/lost-region.toml")),
     ("congestion", include_str!("../plans/congestion.toml")),
     ("slowdown", include_str!("../plans/slowdown.toml")),
+    ("batching", include_str!("../plans/batching.toml")),
     ("pipelining", include_str!("../plans/pipelining.toml")),
     ("ablation", include_str!("../plans/ablation.toml")),
     ("ablation-capacity", include_str!("../plans/ablation-capacity.toml")),

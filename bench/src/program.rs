@@ -37,6 +37,8 @@ const OPEN_FILES: u64 = 1 << 16;
 pub fn main(registry: Registry) -> ExitCode {
     crate::common::huge_pages::insist();
     raise_limit_of_open_files();
+    // Linux names a process after the file that was started, which is `/proc/self/exe`.
+    qlab_os::thread::rename("qlab");
     registry.install();
     dispatch(Cli::parse()).unwrap_or_else(|error| {
         console::fail(&error);
@@ -75,12 +77,12 @@ fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
         }
         Verb::Sim(args) => sim::run(&args),
         Verb::Study(args) => study::run(&args),
-        Verb::Agent(args) => child(|| agent::serve(&args)),
+        Verb::Agent(args) => child("qlab-agent", || agent::serve(&args)),
         Verb::Replica { config } => replica(&config, |entry, config| (entry.serve)(config)),
         Verb::ByzantineReplica { config } => {
             replica(&config, |entry, config| (entry.serve_byzantine)(config))
         }
-        Verb::MaelstromFloor { workload } => child(|| {
+        Verb::MaelstromFloor { workload } => child("maelstrom-floor", || {
             let (mut input, mut output) = (std::io::stdin(), std::io::stdout());
             match Requests::find(&workload.unwrap_or_default()).map_err(anyhow::Error::msg)? {
                 Some(requests) => Ok(requests.serve_floor(&mut input, &mut output)?),
@@ -103,11 +105,12 @@ fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
 /// Runs the replica that a file describes, with the function of its system that `serve` calls.
 fn replica(path: &Path, serve: fn(Entry, &Config) -> anyhow::Result<()>) -> anyhow::Result<ExitCode> {
     let systems = Registry::installed();
-    child(|| qlab_host::process::run(path, |config| serve(systems.find(&config.system)?, config)))
+    child("replica", || qlab_host::process::run(path, |config| serve(systems.find(&config.system)?, config)))
 }
 
 /// Runs a process that the laboratory has started.
-fn child(run: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<ExitCode> {
+fn child(name: &str, run: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<ExitCode> {
+    qlab_os::thread::rename(name);
     log::start();
     run()?;
     Ok(ExitCode::SUCCESS)

@@ -96,6 +96,14 @@ impl Mix {
         (fit && self.insert_fraction == 0.0).then_some(Self { delete_fraction, ..self })
     }
 
+    /// The same with this share of read-modify-writes, for which writes make room; `None` if they cannot.
+    #[must_use]
+    pub fn with_modifications(self, modify_fraction: f64) -> Option<Self> {
+        let others =
+            Self::of(self.read_fraction, modify_fraction, self.insert_fraction + self.delete_fraction);
+        others.map(|_| Self { modify_fraction, ..self })
+    }
+
     /// Share of deletions.
     #[must_use]
     pub const fn delete_fraction(self) -> f64 {

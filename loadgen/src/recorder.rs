@@ -24,6 +24,7 @@ use strum::EnumCount;
 use self::by_group::GroupRecord;
 pub use self::by_group::Silence;
 pub use self::progress::Progress;
+use self::records::SizeRecord;
 pub use self::records::{ClassRecord, HandOvers, LATENCY_NS_MAX, Slice, TrackedWrite};
 use crate::answers::Answers;
 use crate::audit::Tally;
@@ -68,6 +69,8 @@ pub struct Recorder {
     #[serde(default)]
     congested_ns: u64,
     held_ns: u64,
+    /// By the part of a mix of value sizes, up to the last one that has an operation.
+    by_size: Vec<SizeRecord>,
 }
 
 impl Recorder {
@@ -94,6 +97,7 @@ impl Recorder {
             retries: Vec::new(),
             congested_ns: 0,
             held_ns: 0,
+            by_size: Vec::new(),
         }
     }
 
@@ -147,6 +151,24 @@ impl Recorder {
             record.lag.saturating_record(until_ns.saturating_sub(intended_ns));
             self.responded(class, intended_ns, until_ns);
         }
+    }
+
+    /// Records the response time of an operation a second time, for a part of a mix of value sizes.
+    pub(crate) fn sized(&mut self, part: usize, intended_ns: u64, until_ns: u64) {
+        if self.window.contains(intended_ns) {
+            self.size_record(part).response.saturating_record(until_ns.saturating_sub(intended_ns));
+        }
+    }
+
+    fn size_record(&mut self, part: usize) -> &mut SizeRecord {
+        self.by_size.resize_with(self.by_size.len().max(part + 1), SizeRecord::new);
+        &mut self.by_size[part]
+    }
+
+    /// The response times of the operations on a part of a mix of value sizes; `None` or empty if there were none.
+    #[must_use]
+    pub fn response_of_size(&self, part: usize) -> Option<&hdrhistogram::Histogram<u64>> {
+        Some(&self.by_size.get(part)?.response)
     }
 
     /// Records that commands were sent again at `now_ns`.

@@ -243,7 +243,7 @@ fn cover(current: &mut Vec<Current>, id: u64, now_ns: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::values::ValueSizes;
+    use crate::sizes::ValueSizes;
     use qlab_causality::context::Put;
     use qlab_causality::dotted::SIBLINGS_MAX;
     use qlab_kernel::NodeId;

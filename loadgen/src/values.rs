@@ -8,84 +8,12 @@
 //! incompressible: a slice of a random buffer, at an offset that depends on the id, so it costs one copy. A value is a function
 //! of its id, so retries need no stored copy.
 
-use std::fmt;
-use std::ops::RangeInclusive;
-use std::str::FromStr;
-
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-use serde::{Deserialize, Serialize};
 
-/// Bytes of the smallest value: its id.
-pub const VALUE_BYTES_MIN: u32 = 8;
-/// Bytes of the largest value: the store's limit.
-pub const VALUE_BYTES_MAX: u32 = qlab_kernel::command::VALUE_BYTES_MAX as u32;
+use crate::sizes::ValueSizes;
+
 const FILLER_OFFSETS: usize = 4096;
-
-/// Sizes of values. Written and parsed as `256` (bytes) or `64-1024` (uniform, both ends included).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ValueSizes {
-    bytes: RangeInclusive<u32>,
-}
-
-/// A value size that cannot be parsed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "value size `{text}` is not BYTES or BYTES-BYTES, each from {VALUE_BYTES_MIN} (the value's id) to {VALUE_BYTES_MAX}"
-)]
-pub struct ValueSizesError {
-    text: String,
-}
-
-impl ValueSizes {
-    /// All values of `bytes` bytes, [`VALUE_BYTES_MIN`] to [`VALUE_BYTES_MAX`].
-    pub fn fixed(bytes: u32) -> Result<Self, ValueSizesError> {
-        Self::uniform(bytes..=bytes)
-    }
-
-    /// Bytes of the largest value.
-    #[must_use]
-    pub fn largest(&self) -> u32 {
-        *self.bytes.end()
-    }
-
-    /// The mean of the bytes, rounded down.
-    #[must_use]
-    pub fn mean(&self) -> u32 {
-        self.bytes.start().midpoint(*self.bytes.end())
-    }
-
-    /// Sizes drawn uniformly from `bytes`, which must lie within [`VALUE_BYTES_MIN`] to [`VALUE_BYTES_MAX`].
-    pub fn uniform(bytes: RangeInclusive<u32>) -> Result<Self, ValueSizesError> {
-        let sizes = Self { bytes };
-        if sizes.bytes.is_empty()
-            || *sizes.bytes.start() < VALUE_BYTES_MIN
-            || *sizes.bytes.end() > VALUE_BYTES_MAX
-        {
-            return Err(ValueSizesError { text: sizes.to_string() });
-        }
-        Ok(sizes)
-    }
-}
-
-impl FromStr for ValueSizes {
-    type Err = ValueSizesError;
-
-    fn from_str(text: &str) -> Result<Self, ValueSizesError> {
-        let (low, high) = text.split_once('-').unwrap_or((text, text));
-        match (low.parse(), high.parse()) {
-            (Ok(low), Ok(high)) => Self::uniform(low..=high),
-            _ => Err(ValueSizesError { text: text.to_owned() }),
-        }
-    }
-}
-
-impl fmt::Display for ValueSizes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (low, high) = (self.bytes.start(), self.bytes.end());
-        if low == high { write!(f, "{low}") } else { write!(f, "{low}-{high}") }
-    }
-}
 
 /// Writes values.
 #[derive(Debug)]
@@ -98,7 +26,7 @@ impl Values {
     /// Values of these sizes with filler from `seed`.
     #[must_use]
     pub fn new(sizes: ValueSizes, seed: u64) -> Self {
-        let mut filler = vec![0; *sizes.bytes.end() as usize + FILLER_OFFSETS];
+        let mut filler = vec![0; sizes.largest() as usize + FILLER_OFFSETS];
         Pcg64Mcg::seed_from_u64(seed).fill_bytes(&mut filler);
         Self { sizes, filler }
     }
@@ -106,10 +34,7 @@ impl Values {
     /// Bytes of the value with this id.
     #[must_use]
     pub fn len(&self, id: u64) -> usize {
-        let (low, high) = (*self.sizes.bytes.start(), *self.sizes.bytes.end());
-        let spread = u64::from(high - low) + 1;
-        // The upper half of the hash: its lower bits choose the filler.
-        (u64::from(low) + (mixed(id) >> 32) % spread) as usize
+        self.sizes.bytes_of(id)
     }
 
     /// Appends the value with this id.
@@ -155,25 +80,8 @@ pub(crate) const fn mixed(id: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sizes::VALUE_BYTES_MIN;
     use proptest::prelude::*;
-
-    #[test]
-    fn sizes_are_parsed_and_errors_name_the_limits() {
-        for text in ["8", "256", "64-1024"] {
-            assert_eq!(text.parse::<ValueSizes>().unwrap().to_string(), text);
-        }
-        for bad in ["", "7", "64-8", "300000", "x"] {
-            let message = bad.parse::<ValueSizes>().unwrap_err().to_string();
-            assert!(message.contains(&format!("`{bad}`")) && message.contains("from 8"), "{message}");
-        }
-    }
-
-    #[test]
-    fn sizes_fill_their_range() {
-        let values = Values::new("64-127".parse().unwrap(), 7);
-        let mean = (0..10_000).map(|id| values.len(id)).sum::<usize>() as f64 / 10_000.0;
-        assert!((94.0..97.0).contains(&mean), "{mean}");
-    }
 
     proptest! {
         #[test]

@@ -7,6 +7,7 @@
 //! | [`echo`] | a request and its answer without any protocol |
 //! | [`effort`] | the CPU time of processes, and their waits for a core |
 //! | [`pauses`] | the times in which a host stands still |
+//! | [`sampler`] | the stacks in which processes spend their CPU time |
 //! | [`cores`] | the cores on which programs run |
 //! | [`path`] | round trips and clock readings between hosts |
 //! | [`offsets`] | the offset of a host's clock, with a bound on the error |
@@ -27,4 +28,5 @@ pub mod effort;
 pub mod offsets;
 pub mod path;
 pub mod pauses;
+pub mod sampler;
 pub mod transfer;

@@ -27,6 +27,7 @@ pub(crate) mod axis;
 pub(crate) mod bars;
 pub(crate) mod catalogue;
 mod closed;
+mod components;
 pub(crate) mod cost;
 pub(crate) mod course;
 pub(crate) mod effects;

@@ -2,6 +2,7 @@
 
 pub(crate) mod activity;
 pub mod by_site;
+pub mod by_size;
 pub mod campaign;
 pub mod cell;
 pub(crate) mod clock;
@@ -32,6 +33,7 @@ pub(crate) mod output;
 pub mod pauses;
 pub mod place;
 pub mod prediction;
+pub mod profile;
 pub mod quantiles;
 pub(crate) mod records;
 pub mod recovery;

@@ -7,6 +7,7 @@ use std::sync::mpsc::{self, TryRecvError};
 
 use anyhow::{Context, ensure};
 use qlab_probes::path::ClockWatch;
+use qlab_probes::sampler::Sampler;
 use qlab_probes::transfer;
 use qlab_workloads::lines;
 
@@ -142,6 +143,7 @@ impl Berth {
                 self.report(Report::Paused(watch.pauses()));
                 self.pauses = Some(watch);
             }
+            Order::TryPerf => self.report(Report::Attached(Sampler::check().map_err(|it| format!("{it:#}")))),
             Order::ProbeSteal => self.report(Report::Stolen(processors::probe_stolen_share())),
             Order::Load(load) => {
                 self.generator = Some(Generator::start(*load, Endpoint::own(listen)?, self.reports.clone()));

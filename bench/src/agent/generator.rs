@@ -21,6 +21,7 @@ use qlab_loadgen::targets::typed::{Errors, Typed};
 use qlab_loadgen::targets::voting::Voting;
 use qlab_node::keys::Credentials;
 use qlab_os::model;
+use qlab_probes::sampler::{Sampler, Stack};
 use qlab_products::client::let_close;
 use qlab_products::contact;
 use qlab_products::guard::{Allowance, Guard};
@@ -65,6 +66,8 @@ pub struct Load {
     pub(crate) failover: Failover,
     /// Whether it is offered in turns.
     pub(crate) has_turns: bool,
+    /// Whether `perf` samples it during the window.
+    pub(crate) is_profiled: bool,
 }
 
 /// How a load generator reaches a cluster.
@@ -168,8 +171,31 @@ impl Contact {
 }
 
 impl Load {
-    /// Offers the load, and returns when it has ended. `observe` is called at each moment with the monotonic time.
-    pub fn offer(&self, turns: Turns, observe: Observe<'_>, stop: Stop<'_>) -> anyhow::Result<Outcome> {
+    /// Offers the load, and returns when it has ended. `observe` is called at each moment with the monotonic time. There are no
+    /// stacks unless it is profiled.
+    pub fn offer(
+        &self,
+        turns: Turns,
+        observe: Observe<'_>,
+        stop: Stop<'_>,
+    ) -> anyhow::Result<(Outcome, Vec<Stack>)> {
+        if !self.is_profiled {
+            return Ok((self.offer_to_target(turns, observe, stop)?, Vec::new()));
+        }
+        let mut sampler = Sampler::of_this_thread(self.spec.measure)?;
+        let observe = &mut |moment, now_ns| {
+            match moment {
+                Moment::MeasureStart => sampler.begin(),
+                Moment::MeasureEnd => sampler.end(),
+                _ => {}
+            }
+            observe(moment, now_ns);
+        };
+        let outcome = self.offer_to_target(turns, observe, stop)?;
+        Ok((outcome, sampler.stacks()?.into_values().flatten().collect()))
+    }
+
+    fn offer_to_target(&self, turns: Turns, observe: Observe<'_>, stop: Stop<'_>) -> anyhow::Result<Outcome> {
         let turns = self.has_turns.then_some(turns);
         let spec = &Spec { shared_loop: self.shared_loop.map(LoopId::join), ..self.spec.clone() };
         match &self.target {
@@ -371,8 +397,13 @@ impl Generator {
         };
         let (bookings, turns) = booking::follow(endpoint, stop.clone(), report, fail);
         std::thread::spawn(move || {
+            qlab_os::thread::rename("load");
             let observe = &mut |moment, now_ns| _ = reports.send(Report::Moment { moment, now_ns });
-            let offer = || load.offer(turns, observe, pin!(stopped.requested()));
+            let offer = || {
+                let (outcome, stacks) = load.offer(turns, observe, pin!(stopped.requested()))?;
+                let _ = reports.send(Report::LoadStacks(stacks));
+                Ok(outcome)
+            };
             let mut outcome =
                 catch_unwind(AssertUnwindSafe(offer)).unwrap_or_else(|_| Err(anyhow!("it panicked")));
             let mut parts = 0;

@@ -5,6 +5,7 @@
 //! The members of a product take no orders, and Linux kills them when their parent ends.
 
 mod attending;
+mod profiling;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -22,6 +23,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use qlab_host::control;
 use qlab_probes::effort::{Effort, EffortMeter};
+use qlab_probes::sampler::Sampler;
 use qlab_products::product::{Member, Site};
 use qlab_transport::Identity;
 use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
@@ -67,6 +69,7 @@ pub struct Processes {
     /// At the last [`Order::Interference`].
     counters: Option<KernelCounters>,
     effort: EffortMeter,
+    sampler: Option<Sampler>,
     spinning: Spinning,
     ports: Vec<Lease>,
     /// Those that have a log.
@@ -98,6 +101,7 @@ impl Processes {
             running: BTreeMap::new(),
             counters: None,
             effort: EffortMeter::default(),
+            sampler: None,
             spinning: Spinning::default(),
             ports: Vec::new(),
             started: BTreeSet::new(),
@@ -149,6 +153,7 @@ impl Processes {
                 let effort = self.effort(patience);
                 self.report(Report::Effort(effort));
             }
+            Order::Profile(step) => self.profile(step)?,
             Order::Spin { threads } => self.spinning = Spinning::start(threads),
             // These concern the host machine, not its processes.
             Order::Continue { .. }
@@ -168,6 +173,7 @@ impl Processes {
             | Order::BeginLoad { .. }
             | Order::Witness
             | Order::Pauses
+            | Order::TryPerf
             | Order::ProbeSteal
             | Order::Turn(_)
             | Order::Attend(..)

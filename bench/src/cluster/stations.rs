@@ -12,16 +12,19 @@ use std::time::Duration;
 use anyhow::{anyhow, bail, ensure};
 use qlab_host::control;
 use qlab_probes::effort::Effort;
+use qlab_probes::sampler::Stack;
 use qlab_report::Interference;
 
 use super::used::Used;
 use crate::agent::modelled::Modelled;
 use crate::agent::processes::{Processes, log_path};
 use crate::agent::turn::{Attended, Duty};
-use crate::agent::{Order, ProcessName, Report, Signal};
+use crate::agent::{Order, ProcessName, Profiling, Report, Signal};
 use crate::common::clock::Stopwatch;
 use crate::hosts::{Agent, Berth, Tickets};
 
+/// Longest time that `perf` may take to start, or to unwind the stacks.
+const PERF_TIME_MAX: Duration = Duration::from_secs(60);
 /// Longest time that a replica or a host machine may take to answer.
 pub(super) const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 /// Longest time that the host machines may take to end all replicas and to remove their folders.
@@ -186,21 +189,21 @@ impl Stations {
     pub(super) fn ask(&mut self, node: usize, question: Order) -> anyhow::Result<Report> {
         self.answers.clear();
         self.carry_out(node, question)?;
-        Ok(self.await_answers(1)?.remove(0))
+        Ok(self.await_answers(1, ANSWER_TIME_MAX)?.remove(0))
     }
 
     /// Asks all host machines. The answers are in any order.
     pub(super) fn ask_all(&mut self, question: &Order) -> anyhow::Result<Vec<Report>> {
         self.order_all(question)?;
-        self.await_answers(self.hosts.len())
+        self.await_answers(self.hosts.len(), ANSWER_TIME_MAX)
     }
 
-    fn await_answers(&mut self, count: usize) -> anyhow::Result<Vec<Report>> {
+    fn await_answers(&mut self, count: usize, patience: Duration) -> anyhow::Result<Vec<Report>> {
         let waited = Stopwatch::start();
         while self.answers.len() < count {
             self.losses.first().map_or(Ok(()), |loss| Err(anyhow!("{loss}")))?;
-            ensure!(waited.elapsed() < ANSWER_TIME_MAX, "a host has not answered in time");
-            self.receive(ANSWER_TIME_MAX.saturating_sub(waited.elapsed()));
+            ensure!(waited.elapsed() < patience, "a host has not answered in time");
+            self.receive(patience.saturating_sub(waited.elapsed()));
         }
         Ok(std::mem::take(&mut self.answers))
     }
@@ -217,6 +220,22 @@ impl Stations {
             .into_iter()
             .filter_map(read)
             .fold(Interference::default(), Interference::and))
+    }
+
+    /// Takes a step of a profile on all host machines. Only the last one returns stacks.
+    pub(crate) fn profile(&mut self, step: Profiling) -> anyhow::Result<Vec<(ProcessName, Vec<Stack>)>> {
+        self.order_all(&Order::Profile(step))?;
+        let mut stacks = Vec::new();
+        if let Profiling::Attach(_) | Profiling::Report = step {
+            for answer in self.await_answers(self.hosts.len(), PERF_TIME_MAX)? {
+                match answer {
+                    Report::Attached(attached) => attached.map_err(anyhow::Error::msg)?,
+                    Report::Stacks(own) => stacks.extend(own),
+                    _ => {}
+                }
+            }
+        }
+        Ok(stacks)
     }
 
     /// See [`Cluster::effort`](super::Cluster::effort).
@@ -320,6 +339,8 @@ impl Stations {
             Report::Removed { .. }
             | Report::Interference(_)
             | Report::Effort(_)
+            | Report::Attached(_)
+            | Report::Stacks(_)
             | Report::Attended { .. }
             | Report::Logs(_)
             | Report::Ports(_)
@@ -331,6 +352,7 @@ impl Stations {
             | Report::Exchanges(_)
             | Report::Answered(_)
             | Report::Sightings(_)
+            | Report::LoadStacks(_)
             | Report::Probed(_)
             | Report::Examined(_)
             | Report::Calibrated(_)

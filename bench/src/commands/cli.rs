@@ -256,7 +256,8 @@ pub struct CellArgs {
     /// cluster of qlab predict, by its name or its file [default: real].
     #[arg(long, value_name = "TIME|CLUSTER,…")]
     pub(crate) disk: Vec<String>,
-    /// Size of a value in bytes, 8 to 131072, or a range such as 64-1024; larger values allow fewer keys and fewer outstanding requests [default: 256].
+    /// Size of a value in bytes, 8 to 131072, a range such as 64-1024, or a mix such as 200:99%+50kB, which gets a latency for each
+    /// size; larger values allow fewer keys and fewer outstanding requests [default: 256].
     #[arg(long, value_name = "BYTES,…")]
     pub value_bytes: Vec<String>,
     /// Share of reads, 0 to 1 [default: 0].
@@ -265,6 +266,9 @@ pub struct CellArgs {
     /// Share of the operations that delete their key, 0 to 1; they are measured as writes [default: 0].
     #[arg(long, value_name = "SHARE,…")]
     pub(crate) delete_fraction: Vec<String>,
+    /// Share of the operations that read their key and then compare-and-set it, 0 to 1; they replace writes [default: 0].
+    #[arg(long, value_name = "SHARE,…")]
+    pub(crate) cas_fraction: Vec<String>,
     /// Number of keys that the load uses [default: 10000; for maelstrom 100].
     #[arg(long, value_name = "N")]
     pub keys: Option<String>,
@@ -312,6 +316,9 @@ pub struct CellArgs {
     /// Round-trip times between sites: azure, aws, ibm, or the path of a .toml or .csv file [default: azure].
     #[arg(long, value_name = "NAME|FILE")]
     pub distances: Option<String>,
+    /// Sample replicas and load generators with perf, print the CPU time of each component, and keep the stacks for flame graphs.
+    #[arg(long, num_args = 0, default_missing_value = "true")]
+    pub(crate) profile: Option<String>,
 }
 
 /// How a run measures, and where.

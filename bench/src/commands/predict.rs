@@ -150,7 +150,10 @@ fn check_systems(plan: &Plan) -> Result<(), String> {
     ))
 }
 
-fn check(Point { subject, cell, .. }: &Point) -> Result<(), String> {
+fn check(Point { subject, cell, is_profiled, .. }: &Point) -> Result<(), String> {
+    if *is_profiled {
+        return Err("a prediction cannot be profiled, because its kernel is a model: use qlab run".to_owned());
+    }
     if subject.is_simulated() {
         return Err(format!("cell {cell:?} is a simulation that uses no cluster: start it with qlab run"));
     }

@@ -25,6 +25,7 @@ use crate::common::exit;
 use crate::common::interrupt::Interrupt;
 use crate::common::work::WorkDir;
 use crate::hosts::reach;
+use crate::measure::profile;
 use crate::model::{Blueprint, DiskClusters};
 use crate::plan::Plan;
 use crate::run::checkpoint::Resumed;
@@ -201,6 +202,9 @@ impl Request {
         disks.describe(&mut plan, &here).map_err(anyhow::Error::msg)?;
         let agents = hosts.map_or(Ok(Vec::new()), |hosts| hosts.connect(flags.wait_for_hosts, &interrupt))?;
         let mut network = reach::check(&agents, &mut plan)?;
+        if let Some(reason) = profile::obstacle(&plan, &agents)? {
+            return Ok(exit::usage(reason));
+        }
         if let Some(resumed) = &resumed {
             let (manifest, first) = (run::manifest::machines(&plan, &agents, out), resumed.hardware());
             if let Some(change) = (Hardware { manifest: &manifest, network: network.as_ref() }).change(&first)

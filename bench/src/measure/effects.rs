@@ -13,7 +13,7 @@ use qlab_loadgen::recorder::{Recorder, Silence, Slice};
 use qlab_loadgen::window::Window;
 use qlab_report::format::quantiles::is_known;
 use qlab_report::format::recovery::{DEGRADED_SHARE, Recovery, State};
-use qlab_report::{FaultEffect, OUTAGE, OVERLOAD_KIND};
+use qlab_report::{FaultEffect, OUTAGE};
 
 pub use self::promptness::Loop;
 use crate::measure::nemesis::Strike;
@@ -27,7 +27,9 @@ const AFTERMATH_NS: u64 = 500_000_000;
 
 /// The shortest time without answers that is an outage.
 const OUTAGE_NS_MIN: u64 = 500_000_000;
-/// The precision of the times of answers, with a margin.
+/// The precision of the times of answers.
+const ANSWER_TICK_NS: usize = 1_000_000;
+/// The same with a margin.
 const EDGE_NS: u64 = 2_000_000;
 /// Answers that would have arrived in that time, at least: at a low rate, silence is no outage.
 const OUTAGE_ANSWERS_MIN: f64 = 20.0;
@@ -181,7 +183,7 @@ impl<'a> Trace<'a> {
         let span = span(strike, all, self.window);
         let shares = first_ns.and_then(|first_ns| Some(self.shares(first_ns, self.usual(first_ns)?)));
         let recovered_ns = span.and_then(|span| match strike.fault.kind {
-            Kind::Overload => self.drained_ns(span, strike.until_ns?),
+            Kind::Overload(_) => self.drained_ns(span, strike.until_ns?),
             _ => self.recovered_ns(span, reach_ns(span, all), &self.states(first_ns?, shares.as_ref()?)),
         });
         let unavailable_ns = span
@@ -215,6 +217,12 @@ impl<'a> Trace<'a> {
                 .at_ns
                 .zip(strike.until_ns)
                 .and_then(|(at_ns, until_ns)| self.p99_ns((at_ns, until_ns + self.slice_ns))),
+            p99_after_ns: span.zip(recovered_ns).filter(|_| strike.fault.kind.is_overload()).and_then(
+                |(span, recovered_ns)| {
+                    let drained_ns = (span.0 + recovered_ns).max(strike.until_ns?);
+                    self.p99_ns((drained_ns + self.slice_ns, span.1))
+                },
+            ),
             ..FaultEffect::default()
         }
     }
@@ -226,22 +234,34 @@ impl<'a> Trace<'a> {
         is_known(all.len(), 990).then(|| all.value_at_quantile(0.99))
     }
 
-    /// Time until the backlog of an overload, which ended at `ended_ns`, was again at most twice the largest one before; `None` if that
-    /// was not reached. 0 if it was never larger.
+    /// Time from the start of an overload, which ended at `ended_ns`, until its backlog was again at most twice the largest one before;
+    /// `None` if that was not reached. 0 if it left none.
     fn drained_ns(&self, span: (u64, u64), ended_ns: u64) -> Option<u64> {
         let slices = self.slices(span);
-        let mut due = 0;
-        let backlogs = self.offered.iter().enumerate().map(|(slice, offered)| {
+        let (mut backlogs, mut due) = (Vec::new(), 0);
+        for (slice, offered) in self.offered.iter().enumerate() {
             due += offered.cast_signed() - (self.completed[slice] + self.abandoned[slice]).cast_signed();
-            due
-        });
-        let backlogs: Vec<i64> = backlogs.collect();
+            backlogs.push(due);
+        }
         let usual = 2 * backlogs[..slices.start].iter().max().copied().unwrap_or(0).max(0);
-        // Later backlogs are those of other disturbances.
-        let overload = self.slices((span.0, ended_ns.min(span.1)));
-        let Some(last) = overload.rev().find(|slice| backlogs[*slice] > usual) else { return Some(0) };
-        let drained = (last..slices.end).find(|slice| backlogs[*slice] <= usual)?;
-        Some((self.window.start_ns + drained as u64 * self.slice_ns).saturating_sub(span.0))
+        let arrivals = self.offered[..slices.start].iter().sum::<u64>() / slices.start.max(1) as u64;
+        // Arrivals are counted by slices, and answers by milliseconds. So a backlog within a slice follows from that at its end.
+        for slice in self.slices((ended_ns, span.1)) {
+            let end_ns = self.window.start_ns + (slice as u64 + 1) * self.slice_ns;
+            let mut within = (ended_ns.max(end_ns - self.slice_ns)..end_ns).step_by(ANSWER_TICK_NS);
+            let is_drained = |at_ns: &u64| {
+                let ended = self.answers.count(*at_ns, end_ns) + self.abandoned[slice];
+                let arrived = arrivals * (end_ns - at_ns) / self.slice_ns;
+                backlogs[slice] + ended.cast_signed() - arrived.cast_signed() <= usual
+            };
+            match within.find(is_drained) {
+                Some(at_ns) if at_ns == ended_ns => return Some(0),
+                Some(at_ns) => return Some(at_ns - span.0),
+                None if backlogs[slice] <= usual => return Some(end_ns - span.0),
+                None => {}
+            }
+        }
+        None
     }
 
     /// Mean number of operations in a slice before the first fault; `None` if there were none.
@@ -311,7 +331,7 @@ impl<'a> Trace<'a> {
     ) -> Option<u64> {
         match &fault.kind[..] {
             OUTAGE => fault.unavailable_ns,
-            OVERLOAD_KIND => Some(self.since_strike_ns(span, self.slices(span).len())),
+            _ if fault.is_overload() => Some(self.since_strike_ns(span, self.slices(span).len())),
             _ => {
                 let states = self.states(first_ns, &self.shares(first_ns, self.usual(first_ns)?));
                 let (Recovery::At(slice) | Recovery::NotBefore(slice)) =

@@ -19,6 +19,7 @@ use qlab_loadgen::recorder::Recorder;
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec, Turns};
 use qlab_loadgen::share::Share;
 use qlab_loadgen::window::Window;
+use qlab_probes::sampler::Stack;
 use qlab_report::Interference;
 use qlab_workloads::packed::Packed;
 use tokio::sync::watch;
@@ -56,6 +57,7 @@ pub struct Generators {
     faults: Schedule,
     /// How their clients notice a failure.
     pub(crate) failover: Failover,
+    is_profiled: bool,
 }
 
 /// The results of all generators.
@@ -69,6 +71,21 @@ pub struct Loaded {
     pub packed: Vec<Packed>,
     /// That of the window on the generators' host machines; none if that is this one.
     pub interference: Interference,
+    /// Their profile; none unless the cell asks for one.
+    pub stacks: Vec<Stack>,
+}
+
+impl Loaded {
+    /// Those of a generator on this host machine.
+    fn here(outcome: Outcome, stacks: Vec<Stack>) -> Self {
+        Self {
+            outcome,
+            by_site: Vec::new(),
+            packed: Vec::new(),
+            interference: Interference::default(),
+            stacks,
+        }
+    }
 }
 
 impl Generators {
@@ -83,6 +100,7 @@ impl Generators {
             placement: trial.point.placement.clone(),
             faults: trial.point.faults.clone(),
             failover: trial.point.failover(),
+            is_profiled: trial.point.is_profiled,
         }
     }
 
@@ -109,6 +127,7 @@ impl Generators {
                 shared_loop,
                 failover: self.failover,
                 has_turns,
+                is_profiled: self.is_profiled,
             }
         };
         let mut loads = Vec::from_iter((0..self.count).map(load));
@@ -167,7 +186,7 @@ pub fn idle<C: Cluster + ?Sized>(
         watch(cluster, Some((moment, at_ns)))?;
     }
     let outcome = Outcome::empty(Recorder::new(window, window.len_ns()));
-    Ok(Loaded { outcome, by_site: Vec::new(), packed: Vec::new(), interference: Interference::default() })
+    Ok(Loaded::here(outcome, Vec::new()))
 }
 
 /// The results of all generators together, or the failure that has stopped them.
@@ -183,6 +202,7 @@ fn merge(results: Vec<anyhow::Result<Loaded>>, sites: usize) -> anyhow::Result<L
     let merged = loaded.into_iter().flatten().reduce(|mut all, next| {
         all.outcome.merge(next.outcome);
         all.packed.extend(next.packed);
+        all.stacks.extend(next.stacks);
         all.interference = all.interference.and(next.interference);
         all
     });
@@ -209,6 +229,6 @@ fn offer_here(
             () = ended.requested() => {}
         }
     };
-    let outcome = load.offer(turns, &mut observe, std::pin::pin!(stop))?;
-    Ok(Loaded { outcome, by_site: Vec::new(), packed: Vec::new(), interference: Interference::default() })
+    let (outcome, stacks) = load.offer(turns, &mut observe, std::pin::pin!(stop))?;
+    Ok(Loaded::here(outcome, stacks))
 }

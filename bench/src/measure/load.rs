@@ -10,7 +10,7 @@ use qlab_loadgen::run::Spec;
 use crate::cluster::fleet::CLIENT;
 use crate::common::{machine, resources};
 use crate::measure::probes::spread::tracked_one_in;
-use crate::plan::{CLOSED_LOOP_PER_S, Load, OVERLOAD, Point};
+use crate::plan::{CLOSED_LOOP_PER_S, Load, Point};
 use crate::trial::Trial;
 use crate::workloads::LastReads;
 
@@ -34,10 +34,10 @@ pub fn spec(trial: &Trial<'_>) -> Spec {
         Load::Capacity(_) | Load::Relative { .. } => unreachable!("a run gives these their rates"),
     };
     let (workload, has_faults) = (point.workload(), !point.faults.is_empty());
-    let surges = point.faults.overloads().map(|fault| Surge {
+    let surges = point.faults.overloads().map(|(fault, factor)| Surge {
         start_ns: nanoseconds(warmup + fault.start),
         length_ns: nanoseconds(fault.duration),
-        factor: OVERLOAD,
+        factor,
     });
     let timeout = point.client_timeout();
     // Clients outwait the loss of a majority. Otherwise operations from before the fault would count as failures of an undisturbed system.
@@ -105,7 +105,7 @@ pub fn warning(point: &Point, spec: &Spec) -> Option<String> {
         false if !point.generator_places.is_empty() => "a load from other hosts",
         false => return None,
     };
-    ((spec.warmup + spec.measure).as_secs_f64() > seconds).then(|| {
+    ((spec.warmup + spec.measure + point.faults.added_load()).as_secs_f64() > seconds).then(|| {
         format!(
             "{why} can only be judged with all operations of the run in memory, where {} fit: the load will end after \
              {seconds:.0} s at {rate_per_s:.0} operations per second; choose a shorter window or a lower rate",

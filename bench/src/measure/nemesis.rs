@@ -101,7 +101,7 @@ impl Nemesis {
     /// `has_leader` determines how victims are chosen.
     pub fn new(schedule: &Schedule, replicas: usize, has_leader: bool) -> Self {
         // The load generator overloads the system by itself.
-        let phase = |kind| if kind == Kind::Overload { Phase::Over } else { Phase::Pending };
+        let phase = |kind: Kind| if kind.is_overload() { Phase::Over } else { Phase::Pending };
         Self {
             begun_ns: None,
             delay: Duration::ZERO,
@@ -157,7 +157,7 @@ impl Nemesis {
     /// The measured window begins: the times of faults count from here.
     pub fn begin(&mut self, now_ns: u64) {
         self.begun_ns = Some(now_ns);
-        for (strike, _) in self.strikes.iter_mut().filter(|(strike, _)| strike.fault.kind == Kind::Overload) {
+        for (strike, _) in self.strikes.iter_mut().filter(|(strike, _)| strike.fault.kind.is_overload()) {
             let at = |time: Duration| now_ns + u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
             (strike.at_ns, strike.until_ns) = (Some(at(strike.fault.start)), Some(at(strike.fault.end())));
             strike.has_effect = true;

@@ -181,6 +181,12 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
             follower: per_op(follower_us),
         },
         operations_per_request,
+        by_size: super::sizes::figures(
+            &trial.point.values,
+            &measured.outcome.recorder,
+            operations_per_request,
+        ),
+        profile: measured.profile.figures(total.completed),
         fsyncs_per_op: per_op(sum(|used| used.syncs).map(|syncs| syncs as f64)),
         messages_per_op: per_op(sum(|used| used.messages).map(|messages| messages as f64)),
         bytes_per_op: per_op(sum(|used| used.bytes).map(|bytes| bytes as f64)),

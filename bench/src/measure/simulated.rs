@@ -7,6 +7,7 @@ mod costs;
 mod mutants;
 mod outages;
 mod recovery;
+mod service;
 mod siblings;
 
 use std::collections::BTreeMap;

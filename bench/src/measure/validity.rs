@@ -339,6 +339,7 @@ mod tests {
             clock_error_ns: None,
             outcome: Outcome { verified: true, ..Outcome::empty(recorder) },
             explained: None,
+            profile: Default::default(),
             interference: Default::default(),
             probed_stolen_share: None,
             strikes: strike_late_ns.map(strike).into_iter().collect(),

@@ -15,6 +15,8 @@ use super::live::{Live, State};
 use super::nemesis::{self, Nemesis, Strike};
 use super::pauses::HostWatch;
 use super::probes::{self, Probe};
+use super::profile;
+use crate::agent::Profiling;
 use crate::cluster::used::Used;
 use crate::cluster::{Cluster, Instruction};
 use crate::hosts::clock::Clocks;
@@ -139,6 +141,7 @@ impl<'a> Watcher<'a> {
         if let Some(observer) = &mut self.observer {
             observer.prepare(cluster, self.trial)?;
         }
+        profile::step(self.trial, cluster, Profiling::Attach(self.trial.measure()))?;
         self.check.begin(&mut Checked {
             cluster,
             nemesis: &self.nemesis,
@@ -217,6 +220,7 @@ impl<'a> Watcher<'a> {
     fn on_moment(&mut self, cluster: &mut dyn Cluster, moment: Moment, now_ns: u64) -> anyhow::Result<()> {
         match moment {
             Moment::MeasureStart => {
+                profile::step(self.trial, cluster, Profiling::Begin)?;
                 self.offer(cluster, Instruction::Trace(true))?;
                 self.condition_watch.begin(cluster)?;
                 self.nemesis.begin(now_ns);
@@ -225,6 +229,7 @@ impl<'a> Watcher<'a> {
                 self.leader_watch.begin(cluster)?;
             }
             Moment::MeasureEnd => {
+                profile::step(self.trial, cluster, Profiling::End)?;
                 self.condition_watch.end(cluster)?;
                 self.nemesis.heal(cluster)?;
                 self.offer(cluster, Instruction::WaitForAll)?;

@@ -27,6 +27,7 @@ impl Point {
         self.complete_outside()?;
         self.complete_disk()?;
         self.check_workload()?;
+        self.complete_swaps()?;
         self.complete_deletions()?;
         if !self.has("faults") {
             self.faults = Schedule::default();
@@ -58,6 +59,7 @@ impl Point {
         }
         self.check_generators()?;
         self.check_faults()?;
+        self.check_profile()?;
         self.machine.check(self)?;
         self.check_size()?;
         self.configured().map(drop).map_err(|error| error.to_string())

@@ -17,7 +17,7 @@ use std::{fmt, str::FromStr, time::Duration};
 use qlab_input::written_duration as written;
 
 pub use self::effects::Effect;
-pub use self::kind::{Change, End, Kind, Victim};
+pub use self::kind::{Change, End, Factor, Kind, Victim};
 pub use self::random::Random;
 use super::sites::ALL;
 use super::{Scalar, TIME_MAX};
@@ -36,9 +36,6 @@ const FOR_GOOD: Duration = Duration::ZERO;
 const FOR_GOOD_TIME: Duration = Duration::from_secs(12);
 /// Highest number of faults of one cell.
 const FAULTS_MAX: usize = 64;
-
-/// The load during [`Kind::Overload`], as a multiple of the usual one.
-pub const OVERLOAD: f64 = 2.0;
 
 /// One fault and its time, counted from the beginning of the measured window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -156,14 +153,26 @@ impl Schedule {
         self.changes().filter(|(_, change)| *change != Change::Shrink).count() as u32
     }
 
-    /// The times with more load.
-    pub fn overloads(&self) -> impl Iterator<Item = &Fault> {
-        self.faults.iter().filter(|fault| fault.kind == Kind::Overload)
+    /// The times with more load, each with the factor of the rate.
+    pub fn overloads(&self) -> impl Iterator<Item = (&Fault, f64)> {
+        self.faults.iter().filter_map(|fault| {
+            if let Kind::Overload(factor) = fault.kind { Some((fault, factor.get())) } else { None }
+        })
+    }
+
+    /// The highest factor of the rate; 1 without an overload.
+    pub(crate) fn peak_factor(&self) -> f64 {
+        self.overloads().map(|(_, factor)| factor).fold(1.0, f64::max)
+    }
+
+    /// The time in which the usual rate brings as many operations as the overloads add.
+    pub(crate) fn added_load(&self) -> Duration {
+        self.overloads().map(|(fault, factor)| fault.duration.mul_f64(factor - 1.0)).sum()
     }
 
     /// Whether the load is all that changes, so that every system can be measured.
     pub fn is_overload_only(&self) -> bool {
-        self.faults.iter().all(|fault| fault.kind == Kind::Overload)
+        self.faults.iter().all(|fault| fault.kind.is_overload())
     }
 
     /// Whether links must be emulated.
@@ -236,7 +245,7 @@ fn check_order(faults: &[Fault]) -> Result<(), String> {
             written(UNDISTURBED_MIN)
         ));
     }
-    in_turn(faults, |kind| kind == Kind::Overload, "the load has one rate at a time")?;
+    in_turn(faults, Kind::is_overload, "the load has one rate at a time")?;
     in_turn(faults, |kind| matches!(kind, Kind::Change(_)), "the voters change one step at a time")
 }
 

@@ -10,7 +10,7 @@ use qlab_gossip::Exchange;
 use qlab_host::control::Order;
 use qlab_loadgen::arrivals::{Load as Offered, Spacing};
 use qlab_loadgen::keys::KeyDistribution;
-use qlab_loadgen::values::ValueSizes;
+use qlab_loadgen::sizes::ValueSizes;
 use schemars::JsonSchema;
 use serde::Deserialize;
 

@@ -98,7 +98,8 @@ impl Plan {
 
     /// About what the load adds to a replica's log.
     fn written_bytes(&self, point: &Point) -> u64 {
-        let seconds = (point.warmup(self.warmup) + point.measure(self.measure)).as_secs_f64();
+        let seconds = (point.warmup(self.warmup) + point.measure(self.measure) + point.faults.added_load())
+            .as_secs_f64();
         let writes = point.expected_per_s() * seconds * (1.0 - point.mix.read_fraction());
         (writes * (f64::from(point.values.mean()) + WRITE_BYTES)) as u64
     }

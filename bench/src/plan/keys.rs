@@ -9,8 +9,9 @@ use strum::{IntoEnumIterator, VariantNames};
 
 use super::groups::GROUPS_MAX;
 use super::point::NOT_IN_NAMES;
-use super::preset::{key_distribution, range, value_sizes};
+use super::preset::key_distribution;
 use super::size::CONNECTIONS_MAX;
+use super::sizes::{is_compound, value_sizes};
 use super::{EmulatedDisk, Load, Machine, Point, Preset, Random, Scalar, Sites, System, TIME_MAX};
 
 /// Highest number of rounds of a plan.
@@ -47,7 +48,7 @@ const GENERATORS_MAX: i64 = 64;
 
 impl Point {
     /// The keys of a cell besides its name and the tables of switches.
-    pub const KEYS: [&'static str; 39] = [
+    pub const KEYS: [&'static str; 41] = [
         "system",
         "program",
         "replicas",
@@ -59,6 +60,7 @@ impl Point {
         "value_bytes",
         "read_fraction",
         "delete_fraction",
+        "cas_fraction",
         "keys",
         "key_distribution",
         "load",
@@ -73,6 +75,7 @@ impl Point {
         "congestion",
         "generators",
         "faults",
+        "profile",
         "expected",
         "slo",
         Machine::KEYS[0],
@@ -99,7 +102,7 @@ impl Point {
             "congestion" => congestion(text)?.name().to_owned(),
             EmulatedDisk::KEY => EmulatedDisk::normal(text)?,
             "faults" => text.split_whitespace().collect(),
-            "value_bytes" if range(text).is_some() => value_sizes(value)?.to_string(),
+            "value_bytes" if is_compound(text) => value_sizes(value)?.to_string(),
             "workload" => Preset::read(text)?.name,
             "acquire" => text.to_lowercase(),
             "expected" | "percent_of" | "percent_of_own" | "program" | "slo" => text.clone(),
@@ -129,6 +132,8 @@ impl Point {
             "value_bytes" => self.values = value_sizes(value)?,
             "read_fraction" => self.mix = Mix::reads(value.real((0.0, 1.0))?).expect("the share was checked"),
             "delete_fraction" => self.delete_fraction = value.real((0.0, 1.0))?,
+            "cas_fraction" => self.cas_fraction = Some(value.real((0.0, 1.0))?),
+            "profile" => self.is_profiled = value.boolean()?,
             "keys" => self.keys = value.whole((1, KEYS_MAX))?,
             "key_distribution" => self.key_distribution = key_distribution(&value.word::<String>()?)?,
             "load" => self.load = value.word()?,

@@ -1,6 +1,6 @@
 //! `--max-rate`: a limit for the rates of all loads of a plan.
 
-use super::{Load, OVERLOAD, Plan, Point};
+use super::{Load, Plan, Point};
 
 /// The lowest rate of a search, in operations per second.
 pub(crate) const RATE_PER_S_MIN: f64 = 100.0;
@@ -17,7 +17,7 @@ impl Plan {
 }
 
 fn check(point: &Point, max_per_s: f64) -> Result<(), String> {
-    let (load, factor) = (point.load, if point.faults.overloads().next().is_some() { OVERLOAD } else { 1.0 });
+    let (load, factor) = (point.load, point.faults.peak_factor());
     match (load, load.rate_per_s().map(|per_s| factor * per_s)) {
         (Load::Capacity(_), _) if max_per_s < RATE_PER_S_MIN => {
             Err(format!("a search needs at least {RATE_PER_S_MIN} per second"))

@@ -6,7 +6,7 @@ use qlab_gossip::GossipStore;
 use qlab_gossip::kv::objects::{ELEMENTS_MAX, ObjectKind};
 use qlab_kernel::Protocol;
 use qlab_loadgen::keys::KeyDistribution;
-use qlab_loadgen::values::{VALUE_BYTES_MIN, ValueSizes};
+use qlab_loadgen::sizes::{VALUE_BYTES_MIN, ValueSizes};
 
 use super::Point;
 
@@ -54,9 +54,8 @@ impl Point {
         if self.object_kind() != Some(ObjectKind::GrowSet) {
             return Ok(());
         }
-        // An overload doubles the rate.
-        let overloads: Duration = self.faults.overloads().map(|fault| fault.duration).sum();
-        let (reads, seconds) = (self.mix.read_fraction(), (length + overloads + AFTER_WINDOW).as_secs_f64());
+        let (reads, seconds) =
+            (self.mix.read_fraction(), (length + self.faults.added_load() + AFTER_WINDOW).as_secs_f64());
         let adds_for_each_per_s = (1.0 - reads) * seconds;
         let elements = match self.load.rate_per_s() {
             Some(per_s) => per_s * adds_for_each_per_s,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use qlab_loadgen::values::{VALUE_BYTES_MIN, ValueSizes};
+use qlab_loadgen::sizes::{VALUE_BYTES_MIN, ValueSizes};
 use qlab_products::{Outsider, Setup};
 use qlab_report::Durability;
 use qlab_system::Counter;
@@ -100,7 +100,7 @@ impl Point {
         let takes = |kind: Kind| {
             matches!(
                 kind,
-                Kind::Kill(_) | Kind::KillMajority | Kind::KillAll | Kind::Pause(_) | Kind::Overload
+                Kind::Kill(_) | Kind::KillMajority | Kind::KillAll | Kind::Pause(_) | Kind::Overload(_)
             ) || links && kind.needs_links()
         };
         if instructions || takes(kind) {

@@ -5,10 +5,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use qlab_loadgen::arrivals::{Load as Offered, Spacing};
 use qlab_loadgen::keys::KeyDistribution;
 use qlab_loadgen::mix::Mix;
-use qlab_loadgen::values::ValueSizes;
+use qlab_loadgen::sizes::ValueSizes;
 use qlab_node::entry::{Configured, Entry, Variant};
 use qlab_os::model::Disk;
 use qlab_report::analysis::objective::Objective;
+use qlab_report::format::by_size::VALUE_MIX;
 use qlab_report::format::cell::{OBJECTIVE, ROTATING_ROLES, UNKNOWN_DURABILITY};
 use qlab_report::format::congestion::CONGESTION;
 use qlab_report::format::groups::{GROUPS, NO_COMMON_ORDER};
@@ -21,8 +22,8 @@ use qlab_transport::Congestion;
 use super::Random;
 use super::scalar::option_value;
 use super::{
-    EmulatedDisk, Fault, Kind, Load, Machine, Placement, Preset, Running, Scalar, Schedule, Sites, Slo,
-    Subject, System,
+    EmulatedDisk, Factor, Fault, Kind, Load, Machine, Placement, Preset, Running, Scalar, Schedule, Sites,
+    Slo, Subject, System,
 };
 use crate::registry::Registry;
 
@@ -94,6 +95,10 @@ pub struct Point {
     pub(crate) measure_length: Option<Duration>,
     /// As it was given. The mix of a complete point has it.
     pub(crate) delete_fraction: f64,
+    /// The same for the read-modify-writes; `None` for those of the workload.
+    pub(crate) cas_fraction: Option<f64>,
+    /// Whether `perf` samples its replicas and load generators.
+    pub(crate) is_profiled: bool,
     /// Microseconds for which idle replicas look for news before they sleep.
     pub spin_us: u64,
     /// The largest datagram; `None` for all that the path carries.
@@ -213,6 +218,8 @@ impl Point {
             warmup_length: None,
             measure_length: None,
             delete_fraction: 0.0,
+            cas_fraction: None,
+            is_profiled: false,
             spin_us: 0,
             datagram_bytes: None,
             congestion: Congestion::default(),
@@ -287,7 +294,8 @@ impl Point {
     /// The point that offers 1.5 times the capacity for a while.
     pub fn overloaded(&self, capacity_per_s: f64) -> Self {
         let point = self.at_rate(BEFORE_OVERLOAD * capacity_per_s, false);
-        let fault = Fault { kind: Kind::Overload, start: OVERLOAD_START, duration: OVERLOAD_DURATION };
+        let fault =
+            Fault { kind: Kind::Overload(Factor::TWICE), start: OVERLOAD_START, duration: OVERLOAD_DURATION };
         Self { faults: Schedule::from_iter([fault]), ..point.after(Step::Overload) }
     }
 
@@ -300,6 +308,7 @@ impl Point {
     /// All switches that distinguish this point from others of its system: the protocol's, the state machine's and the sites.
     pub fn all_switches(&self) -> BTreeMap<String, String> {
         let share = |share: f64| (share > 0.0).then(|| share.to_string());
+        let is_range = !self.values.is_mix() && self.values.mean() < self.values.largest();
         let of_load = [
             ("program", self.program.as_deref().map(as_one_word)),
             ("cluster", self.running.as_ref().map(|_| "running".to_owned())),
@@ -317,7 +326,9 @@ impl Point {
             ("rmw_fraction", share(self.mix.modify_fraction())),
             ("delete_fraction", share(self.mix.delete_fraction())),
             ("insert_fraction", share(self.mix.insert_fraction())),
-            ("value_range", (self.values.mean() < self.values.largest()).then(|| self.values.to_string())),
+            ("value_range", is_range.then(|| self.values.to_string())),
+            (VALUE_MIX, self.values.is_mix().then(|| self.values.to_string())),
+            ("profiled", self.is_profiled.then(|| true.to_string())),
         ];
         self.switches
             .clone()

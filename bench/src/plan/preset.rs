@@ -5,16 +5,14 @@ mod properties;
 use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::keys::{KeyDistribution, SKEW_MAX, YCSB_SKEW};
 use qlab_loadgen::mix::Mix;
-use qlab_loadgen::values::ValueSizes;
+use qlab_loadgen::sizes::ValueSizes;
 use qlab_machines::MachineKind;
 
 use super::scalar::plain_name;
-use super::{Load, Point, Scalar};
+use super::{Load, Point};
 use crate::common::files::{is_path, read_file};
 use crate::workloads::program::Requests;
 
-/// Range of a value's size in bytes; the smallest one holds a number that distinguishes writes.
-const VALUE_BYTES: (i64, i64) = (8, 128 << 10);
 /// The time for which `conflict` should not use a key again: so many of the longest round trips, and at least so many seconds. In a
 /// closed loop, so many mean latencies.
 const APART_ROUND_TRIPS: f64 = 4.0;
@@ -224,20 +222,6 @@ pub(super) fn key_distribution(text: &str) -> Result<KeyDistribution, String> {
              hotspot:KEYS:OPERATIONS, with two shares, or conflict:SHARE, such as conflict:2%"
         )
     })
-}
-
-/// Reads a size, or a range such as `64-1KiB`.
-pub(super) fn value_sizes(value: &Scalar) -> Result<ValueSizes, String> {
-    let text = value.to_string();
-    let size = |text| Scalar::typed("value_bytes", text)?.whole(VALUE_BYTES);
-    let (smallest, largest) = range(&text).unwrap_or((&text, &text));
-    let (smallest, largest) = (size(smallest)?, size(largest)?);
-    ValueSizes::uniform(smallest..=largest)
-        .map_err(|_| format!("{value} is no range: write the smaller size first"))
-}
-
-pub(super) fn range(text: &str) -> Option<(&str, &str)> {
-    text.split_once(['-', '–']).filter(|(smallest, _)| !smallest.trim().is_empty())
 }
 
 #[cfg(test)]

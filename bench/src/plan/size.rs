@@ -43,7 +43,9 @@ impl Point {
     pub fn window(&self) -> u32 {
         let groups = if self.load.rate_per_s().is_none() { u64::from(self.groups) } else { 1 };
         let bytes = groups * self.unanswered_bytes_max() / u64::from(self.connections);
-        let values = bytes.min(groups * CONNECTION_BYTES_MAX) / u64::from(self.values.largest());
+        // All reads of a connection may return the largest value of a mix, if that is under a hot key.
+        let values = (bytes / u64::from(self.values.budgeted()))
+            .min(groups * CONNECTION_BYTES_MAX / u64::from(self.values.largest()));
         values.clamp(1, self.requests_max().into()) as u32
     }
 
@@ -106,7 +108,10 @@ impl Point {
 
     /// Whether the state fits into a store and the load into the windows.
     pub(super) fn check_size(&self) -> Result<(), String> {
-        let values = format!("values of {}", bytes(self.values.largest().into()));
+        let values = match self.values.is_mix() {
+            true => format!("the values {}", self.values),
+            false => format!("values of {}", bytes(self.values.largest().into())),
+        };
         let (name, replicas) = (self.system.name(), self.replicas as usize);
         if let Some(bytes_max) = Registry::installed().value_bytes_max(name, &self.options(), replicas)
             && self.values.largest() as usize > bytes_max
@@ -149,7 +154,7 @@ impl Point {
             None if self.has_store() || self.system.has_leader() => CONNECTIONS_MAX,
             None => CONNECTIONS_WITHOUT_LOG_MAX,
         };
-        (VALUES_OF_CONNECTIONS_BYTES_MAX / self.values.largest()).clamp(CONNECTIONS_OF_ANY_CELL, of_system)
+        (VALUES_OF_CONNECTIONS_BYTES_MAX / self.values.budgeted()).clamp(CONNECTIONS_OF_ANY_CELL, of_system)
     }
 
     /// Says why a closed loop has too many outstanding requests.
@@ -245,6 +250,15 @@ mod tests {
         assert_eq!(window(far), 8192);
         assert_eq!(window("value_bytes = 131072\nfaults = 'slow-disk:50ms@1s/1s'"), 8 + 19);
         assert_eq!(window("value_bytes = 131072\nfaults = 'delay:50ms@1s/1s'"), 8 + 19);
+    }
+
+    #[test]
+    fn the_budgets_of_a_mix_follow_its_shares() {
+        let of = |values: &str| point(&format!("keys = 1000000\nvalue_bytes = '{values}'"));
+        assert!(of("50kB").unwrap_err().contains("GB of state"));
+        let (mix, mean) = (of("200:99%+50kB").unwrap(), of("698").unwrap());
+        assert_eq!(mix.needed_bytes(), mean.needed_bytes());
+        assert_eq!((mean.window(), mix.window()), (1502, (CONNECTION_BYTES_MAX / 50_000) as u32));
     }
 
     #[test]

@@ -39,6 +39,7 @@ impl Point {
     pub(crate) fn why_undivided(&self) -> Option<&'static str> {
         let kinds = [
             (!self.faults.is_empty(), "cells with faults"),
+            (self.is_profiled, "profiled cells"),
             (!self.is_service(), "studies of gossip and clocks"),
             (self.running.is_some(), "clusters that already run"),
             // A turn cannot show a queue that grows slowly.

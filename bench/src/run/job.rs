@@ -79,6 +79,8 @@ pub(super) struct Series {
     pub(super) course: Option<Course>,
     pub(super) sample: Option<Sample>,
     pub(super) memory: Vec<MemoryReading>,
+    /// Folded stacks.
+    pub(super) stacks: String,
 }
 
 impl Measured {
@@ -94,6 +96,7 @@ impl Measured {
             series.slices = row::slices(&cell, &measured);
             series.course = row::course(&cell, &measured);
             series.sample = row::sample(&cell, &measured);
+            series.stacks = measured.profile.folded(&cell);
             series.memory = row::memory(&cell, &measured).collect();
         }
         Self {

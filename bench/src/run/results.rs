@@ -269,6 +269,7 @@ impl<'a> Results<'a> {
         if let Some(sample) = &series.sample {
             self.writer.append_sample(sample)?;
         }
+        self.writer.append_stacks(&series.stacks)?;
         for reading in &series.memory {
             self.writer.append_memory(reading)?;
         }

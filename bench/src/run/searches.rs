@@ -12,7 +12,7 @@ use super::job::Job;
 use super::rounds::Runner;
 use super::search::Search;
 use crate::measure::saturation::Saturation;
-use crate::plan::{OVERLOAD, Plan, Point, Schedule};
+use crate::plan::{Factor, Plan, Point, Schedule};
 
 /// The longest window of a step of `saturate`.
 const SATURATION_STEP_MAX: Duration = Duration::from_secs(1);
@@ -77,7 +77,7 @@ impl Runner<'_, '_> {
             .load
             .rate_per_s()
             .zip(self.plan.max_rate_per_s)
-            .is_some_and(|(per_s, max)| OVERLOAD * per_s > max);
+            .is_some_and(|(per_s, max)| Factor::TWICE.get() * per_s > max);
         let reason = match (is_too_high, search.has_lost_leader()) {
             (true, _) => "it would exceed --max-rate",
             (_, true) => "the search has already cost the cluster its leader",
@@ -143,6 +143,7 @@ impl Runner<'_, '_> {
                 slot: job.slot,
                 point: Point {
                     faults: Schedule::default(),
+                    is_profiled: false,
                     warmup_length: None,
                     measure_length: None,
                     ..job.point.with_outstanding(outstanding)

@@ -27,6 +27,8 @@ const STATE_BYTES_MAX: u32 = 2 << 20;
 const HANDSHAKES_MAX: u32 = 2048;
 /// The largest values of a seed whose clients pack their operations into few requests.
 const PACKED_BYTES_MAX: u32 = 128;
+/// The smallest values that a seed may mix with tiny ones.
+const MIXED_BYTES_MIN: u32 = 512;
 /// The deletions among the writes of a seed that has any.
 const DELETED_SHARE: f64 = 0.2;
 
@@ -112,7 +114,8 @@ impl Conditions {
             self.machine.line(),
             format!(
                 "workload: values of {}, {} reads{operations}, keys {} ({}), pack {}",
-                bytes(point.values.mean().into()),
+                Vec::from_iter(point.values.parts().iter().map(|it| bytes((*it.bytes.end()).into())))
+                    .join(" and "),
                 percent(point.mix.read_fraction()),
                 point.keys,
                 point.key_distribution,
@@ -162,13 +165,15 @@ fn draw_cell(system: System, chance: &mut Pcg64, own_chance: &mut Pcg64) -> Stri
     if system.name() == GossipStore::NAME && own_chance.random_ratio(1, 8) {
         cell += "workload = 'g-counter'\n";
     } else {
-        cell += &format!(
-            "groups = {groups}\nvalue_bytes = {value_bytes}\nkeys = {keys}\nkey_distribution = '{distribution}'\n"
-        );
+        cell += &format!("groups = {groups}\nkeys = {keys}\nkey_distribution = '{distribution}'\n");
         let can_delete = is_builtin(system.name()) && distribution != KeyDistribution::Fresh;
         if can_delete && own_chance.random_ratio(1, 6) {
             cell += &format!("delete_fraction = {:.2}\n", DELETED_SHARE * (1.0 - read_fraction));
         }
+        // The laws count the mean size, from which a short run could stray far if large values were rare.
+        let is_mixed = value_bytes >= MIXED_BYTES_MIN && own_chance.random_ratio(1, 4);
+        let small = if is_mixed { "16:50%+" } else { "" };
+        cell += &format!("value_bytes = '{small}{value_bytes}'\n");
     }
     if is_packed {
         cell += "pack = 64\n";

@@ -7,10 +7,11 @@ use super::Counters;
 use super::lane::Op;
 use super::lock_owners::Granted;
 use crate::groups::Groups;
-use crate::history::{ABSENT, End, History, Kind, NEVER, Operation, Processes, key_bytes};
+use crate::history::{ABSENT, End, FOREIGN, History, Kind, NEVER, Operation, Processes, key_bytes};
 use crate::mix::Class;
 use crate::recorder::{Recorder, Times};
 use crate::share::Share;
+use crate::sizes::ValueSizes;
 use crate::trace::Trace;
 use crate::window::Window;
 
@@ -25,10 +26,12 @@ pub(crate) struct Results {
     /// The writes of one key in so many are tracked; of none if it is 0.
     pub(crate) tracked_one_in: u32,
     groups: Groups,
+    /// `None` unless the values are a mix.
+    mix: Option<ValueSizes>,
 }
 
 impl Results {
-    pub(crate) fn new(share: Share, groups: Groups) -> Self {
+    pub(crate) fn new(share: Share, groups: Groups, sizes: &ValueSizes) -> Self {
         Self {
             recorder: Recorder::new(Window::NONE, 1),
             trace: Trace::new(Window::NONE),
@@ -37,6 +40,7 @@ impl Results {
             processes: Processes::new(share),
             tracked_one_in: 0,
             groups,
+            mix: sizes.is_mix().then(|| sizes.clone()),
         }
     }
 
@@ -46,6 +50,19 @@ impl Results {
         self.processes.give_back(op.process);
         if !op.is_rereading() {
             self.count(op, end, now_ns);
+            if end != End::Failed {
+                self.count_size(op, value, now_ns);
+            }
+        }
+    }
+
+    /// An operation counts for the largest value that it has written or read, and for none if it had no value.
+    fn count_size(&mut self, op: &Op, value: u64, now_ns: u64) {
+        let Some(mix) = self.mix.as_ref().filter(|_| !op.deletes) else { return };
+        let read = if op.class == Class::ReadModifyWrite { op.expected } else { ABSENT };
+        let ids = [value, read].into_iter().filter(|id| ![ABSENT, FOREIGN].contains(id));
+        if let Some(part) = ids.map(|id| mix.part_of(id)).max() {
+            self.recorder.sized(part, op.intended_ns, now_ns);
         }
     }
 
@@ -121,6 +138,8 @@ impl Results {
         }
         self.counters.unknown += 1;
         self.recorder.unknown(op.class, times(op, now_ns));
+        // A read has the id of its place on the tape, too. So operations without an answer count for all sizes by their shares.
+        self.count_size(op, op.value, now_ns);
     }
 
     /// The operation's present command was never sent and never will be.
@@ -130,18 +149,22 @@ impl Results {
             return;
         }
         if op.started_ns == 0 || matches!(op.class, Class::Read | Class::Write) {
-            self.unsent(op.class, op.intended_ns, now_ns);
+            self.unsent(op.class, op.value, op.intended_ns, now_ns);
         } else {
             // An operation of several commands stopped half way: its outcome is unknown.
             self.counters.unknown += 1;
             self.recorder.unknown(op.class, times(op, now_ns));
+            self.count_size(op, op.value, now_ns);
         }
     }
 
-    /// An arrival was due and never sent.
-    pub(crate) fn unsent(&mut self, class: Class, intended_ns: u64, now_ns: u64) {
+    /// An arrival was due and never sent. `id` is that of its place on the tape.
+    pub(crate) fn unsent(&mut self, class: Class, id: u64, intended_ns: u64, now_ns: u64) {
         self.counters.unsent += 1;
         self.recorder.unsent(class, intended_ns, now_ns);
+        if let Some(mix) = &self.mix {
+            self.recorder.sized(mix.part_of(id), intended_ns, now_ns);
+        }
     }
 
     fn enter(&mut self, op: &Op, value: u64, end: End, completed_ns: u64) {

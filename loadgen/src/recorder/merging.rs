@@ -62,6 +62,9 @@ impl Recorder {
         for (mine, theirs) in self.classes.iter_mut().zip(&other.classes) {
             mine.merge(theirs);
         }
+        for (part, theirs) in other.by_size.iter().enumerate() {
+            add(&mut self.size_record(part).response, &theirs.response);
+        }
         add(&mut self.hand_overs.hand_off, &other.hand_overs.hand_off);
         add(&mut self.hand_overs.freed, &other.hand_overs.freed);
     }

@@ -70,6 +70,19 @@ impl ClassRecord {
     }
 }
 
+/// The record of one part of a mix of value sizes.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct SizeRecord {
+    #[serde(with = "crate::portable")]
+    pub(super) response: Histogram<u64>,
+}
+
+impl SizeRecord {
+    pub(super) fn new() -> Self {
+        Self { response: histogram() }
+    }
+}
+
 pub(super) fn histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(1, LATENCY_NS_MAX, DIGITS).expect("constant bounds are valid")
 }

@@ -19,8 +19,9 @@ use crate::object::Object;
 use crate::portion::Portion;
 use crate::share::Share;
 use crate::shared_loop::SharedLoop;
+use crate::sizes::ValueSizes;
 use crate::tape::TAPE_ENTRIES_MAX;
-use crate::values::{ValueSizes, stream_seed};
+use crate::values::stream_seed;
 use crate::workload::{Acquisition, Workload};
 
 /// The tape of a closed loop in a simulation, whose slow cores answer few operations. Drawing the usual one

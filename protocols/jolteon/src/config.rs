@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use qlab_bft::quorum;
+use qlab_bft::request::REQUESTS_MAX;
 use qlab_kernel::limits::{BATCH_BYTES_MAX, SNAPSHOT_CHUNK_BYTES};
 use qlab_keys::{Authentication, Keyring};
 use qlab_parts::config::{Describe, TIMEOUTS, in_range, millis, require};
@@ -35,6 +36,8 @@ pub struct Config {
     /// Bytes at which a block takes no further request, at most 1 MiB. A round trip orders one block, so this limits the throughput
     /// between distant replicas.
     pub block_bytes: usize,
+    /// Maximum number of requests in a block, 1 to 4096: the batch size of the papers. A leader never waits to reach it.
+    pub entry_requests: usize,
     /// Bytes of executed blocks between two checkpoints. There is one at least every 1,024 blocks.
     pub checkpoint_bytes: usize,
     /// Minimum bytes of blocks before a snapshot replaces them in the journal.
@@ -99,6 +102,7 @@ impl Default for Config {
             status_interval: Duration::from_millis(100),
             batching: true,
             block_bytes: BATCH_BYTES_MAX,
+            entry_requests: REQUESTS_MAX,
             checkpoint_bytes: 64 << 20,
             snapshot_log_bytes: 64 << 20,
             keys: Keyring::simulated(0, 0, 0),
@@ -128,6 +132,7 @@ impl Configuration for Config {
             || "round_timeout must be at least twice status_interval; otherwise no round has time to fetch a missing block",
         )?;
         in_range("block_bytes", self.block_bytes, 1..=BATCH_BYTES_MAX)?;
+        in_range("entry_requests", self.entry_requests, 1..=REQUESTS_MAX)?;
         in_range("checkpoint_bytes", self.checkpoint_bytes, 1..=1 << 32)?;
         in_range("snapshot_log_bytes", self.snapshot_log_bytes, 1..=1 << 40)
     }

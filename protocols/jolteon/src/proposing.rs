@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hashbrown::HashSet;
-use qlab_bft::request::{ClientRequest, REQUESTS_MAX, Requests};
+use qlab_bft::request::{ClientRequest, Requests};
 use qlab_kernel::{Effects, Event, NodeId, NodeSet, Time};
 use qlab_keys::{Digest, Signature};
 
@@ -127,6 +127,6 @@ impl Jolteon {
             bytes += request.len();
             bytes <= bytes_max || bytes == request.len()
         });
-        fitting.take(if self.config.batching { REQUESTS_MAX } else { 1 }).cloned().collect()
+        fitting.take(if self.config.batching { self.config.entry_requests } else { 1 }).cloned().collect()
     }
 }

@@ -58,6 +58,7 @@ impl Subject for Jolteon {
             status_interval: Duration::from_millis(status_interval),
             batching: pick(chance, &[false, true, true, true]),
             block_bytes: pick(chance, &[400, 16 << 10, 1 << 20]),
+            entry_requests: qlab_bft::request::REQUESTS_MAX,
             checkpoint_bytes: pick(chance, &[1_000, 5_000, 20_000, 1 << 20]),
             snapshot_log_bytes: pick(chance, &[300, 10_000, 1 << 20]),
             keys: keys(nodes),
@@ -78,6 +79,7 @@ impl Subject for Jolteon {
         config.snapshot_log_bytes = pick(chance, &[1, config.snapshot_log_bytes]);
         config.client_bytes_max = pick(chance, &[1, config.client_bytes_max]);
         config.snapshot_chunk_bytes = extreme_chunk_bytes(config.snapshot_chunk_bytes, value_bytes);
+        config.entry_requests = pick(chance, &[2, config.entry_requests]);
     }
 
     /// A Byzantine client can fill a block, as far as its share of the mempool allows.

@@ -62,6 +62,7 @@ impl Subject for MultiPaxos {
             election: multi::Election::Canvass,
             batching: pick(chance, &[false, true, true]),
             entry_bytes: pick(chance, &[1, 200, 16 << 10]),
+            entry_requests: qlab_parts::intake::ENTRY_REQUESTS_MAX,
             window_entries: pick(chance, &[1, 2, 8, 64]),
             window_bytes: pick(chance, &[100, 1 << 20]),
             intake_bytes_max: pick(chance, &[BATCH_BYTES_MAX, 64 << 20]),
@@ -118,6 +119,7 @@ impl Subject for MultiPaxos {
         config.window_bytes = pick(chance, &[1, 1 << 30, config.window_bytes]);
         config.snapshot_log_bytes = pick(chance, &[1, config.snapshot_log_bytes]);
         config.snapshot_chunk_bytes = extreme_chunk_bytes(config.snapshot_chunk_bytes, value_bytes);
+        config.entry_requests = pick(chance, &[2, config.entry_requests]);
     }
 
     fn check_memory(core: &Self, load: &Load) -> Verdict {

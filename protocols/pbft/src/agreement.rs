@@ -53,7 +53,9 @@ impl Pbft {
         while self.may_propose() && self.batch_deadline().is_none_or(|deadline| deadline <= now) {
             let demanded = self.take_demands();
             self.slots.at(self.next).is_direct = demanded.is_none();
-            let taken = demanded.unwrap_or_else(|| self.backlog.take(self.config.entry_bytes_max()));
+            let taken = demanded.unwrap_or_else(|| {
+                self.backlog.take(self.config.entry_requests, self.config.entry_bytes_max())
+            });
             taken.iter().for_each(|request| effects.batches(request.batch()));
             let requests = Requests::new(taken);
             self.relaying.remove_received(&requests);
@@ -76,7 +78,11 @@ impl Pbft {
     /// Until when the next entry waits for more requests; `None` if it does not wait.
     pub(crate) fn batch_deadline(&self) -> Option<Time> {
         let in_flight = self.next.0.saturating_sub(self.answered().next().0);
-        let enough = self.backlog.in_flight().clamp(SHARING_REQUESTS_MIN, SHARING_REQUESTS_MAX);
+        let enough = self
+            .backlog
+            .in_flight()
+            .clamp(SHARING_REQUESTS_MIN, SHARING_REQUESTS_MAX)
+            .min(self.config.entry_requests);
         let gathers = self.config.batching && in_flight > 0 && self.backlog.waiting() < enough;
         let oldest = self
             .backlog

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use qlab_bft::quorum;
+use qlab_bft::request::REQUESTS_MAX;
 use qlab_kernel::limits::{BATCH_BYTES_MAX, FRAME_BYTES_MAX, SNAPSHOT_CHUNK_BYTES};
 use qlab_keys::{Authentication, Keyring};
 use qlab_parts::config::{Describe, in_range, millis, require};
@@ -46,6 +47,8 @@ pub struct Config {
     pub unordered_reads: bool,
     /// Bytes at which an entry takes no further request, 1 to 1048576.
     pub entry_bytes: usize,
+    /// Maximum number of requests in an entry, 1 to 4096: the batch size of the papers.
+    pub entry_requests: usize,
     /// Entries that a primary may propose beyond the last one it has executed; 1 turns pipelining off.
     pub window_entries: usize,
     /// Entries between the low and the high watermark: the paper's *L*. A vote with a certificate for each must fit one frame, so
@@ -86,6 +89,7 @@ impl Config {
             tentative_execution: false,
             unordered_reads: false,
             entry_bytes: 256 << 10,
+            entry_requests: REQUESTS_MAX,
             window_entries: 8,
             log_window: 2048,
             checkpoint_entries: 1024,
@@ -129,6 +133,7 @@ impl Configuration for Config {
              can cause a view change"
         })?;
         in_range("entry_bytes", self.entry_bytes, 1..=BATCH_BYTES_MAX)?;
+        in_range("entry_requests", self.entry_requests, 1..=REQUESTS_MAX)?;
         in_range("log_window", self.log_window, 2..=ENTRIES_MAX)?;
         in_range("window_entries", self.window_entries, 1..=self.log_window)?;
         in_range("checkpoint_entries", self.checkpoint_entries, 1..=self.log_window / 2)?;

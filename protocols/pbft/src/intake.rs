@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use qlab_bft::pool::{Place, Pool};
-use qlab_bft::request::{ClientRequest, REQUESTS_MAX, room_beside};
+use qlab_bft::request::{ClientRequest, room_beside};
 use qlab_kernel::Time;
 use qlab_kernel::knob::Knob;
 use qlab_keys::Digest;
@@ -140,10 +140,10 @@ impl Backlog {
         self.known.fronts().map(|place| self.known[place].at).min()
     }
 
-    /// The requests for the next entry, one from each client in turn: at least one, and as many as fit into `bytes_max`.
-    pub(crate) fn take(&mut self, bytes_max: usize) -> Vec<ClientRequest> {
+    /// The requests for the next entry, one from each client in turn: at least one, and as many as the limits allow.
+    pub(crate) fn take(&mut self, requests_max: usize, bytes_max: usize) -> Vec<ClientRequest> {
         let (mut taken, mut bytes) = (Vec::new(), 0);
-        while taken.len() < REQUESTS_MAX
+        while taken.len() < requests_max
             && let Some(request) = self.take_next_if(|next| bytes == 0 || bytes + next.len() <= bytes_max)
         {
             bytes += request.len();

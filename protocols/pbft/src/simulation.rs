@@ -61,6 +61,7 @@ impl Subject for Pbft {
             status_interval: Duration::from_millis(status_interval),
             batching: pick(chance, &[false, true, true]),
             entry_bytes: pick(chance, &[1, 200, 16 << 10]),
+            entry_requests: qlab_bft::request::REQUESTS_MAX,
             window_entries: pick(chance, &[1, 2, 4]).min(log_window),
             log_window,
             checkpoint_entries: pick(chance, &[1, 2, log_window / 2]).min(log_window / 2),
@@ -88,6 +89,7 @@ impl Subject for Pbft {
         config.client_bytes_max = pick(chance, &[1, 1_000, config.client_bytes_max]);
         config.intake_bytes_max = config.client_bytes_max * pick(chance, &[1, 8]);
         config.snapshot_chunk_bytes = extreme_chunk_bytes(config.snapshot_chunk_bytes, value_bytes);
+        config.entry_requests = pick(chance, &[2, config.entry_requests]);
     }
 
     /// A vote has a certificate for each entry of the window, and a Byzantine client can fill an entry.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use qlab_kernel::NodeSet;
 use qlab_kernel::limits::{BATCH_BYTES_MAX, SNAPSHOT_CHUNK_BYTES};
 use qlab_parts::config::{Describe, in_range, millis};
+use qlab_parts::intake::ENTRY_REQUESTS_MAX;
 use qlab_parts::{ConfigError, Configuration, election};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -56,6 +57,8 @@ pub struct Config {
     pub batching: bool,
     /// Maximum bytes of an entry that holds several requests, 1 to 1048576. A longer request gets its own entry.
     pub entry_bytes: usize,
+    /// Maximum number of requests in an entry, 1 to 65536: the batch size of the papers. The leader never waits to reach it.
+    pub entry_requests: usize,
     /// Maximum number of entries in flight to a follower. The leader also adds no entry while this many are uncommitted. 1 turns
     /// pipelining off.
     pub window_entries: usize,
@@ -103,6 +106,7 @@ impl Default for Config {
             spares: 0,
             batching: true,
             entry_bytes: 256 << 10,
+            entry_requests: ENTRY_REQUESTS_MAX,
             // A larger window is not faster, because requests that wait share larger entries. A smaller one leaves the disk or
             // the network idle.
             window_entries: 8,
@@ -135,6 +139,7 @@ impl Configuration for Config {
         in_range("spares", self.spares, 0..=replicas.saturating_sub(1))?;
         election::check(self.heartbeat_interval, self.election_timeout_min, self.election_timeout_max)?;
         in_range("entry_bytes", self.entry_bytes, 1..=BATCH_BYTES_MAX)?;
+        in_range("entry_requests", self.entry_requests, 1..=ENTRY_REQUESTS_MAX)?;
         in_range("window_entries", self.window_entries, 1..=1 << 16)?;
         in_range("window_bytes", self.window_bytes, 1..=1 << 30)?;
         in_range("intake_bytes_max", self.intake_bytes_max, BATCH_BYTES_MAX..=1 << 30)?;

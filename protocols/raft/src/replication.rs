@@ -63,7 +63,7 @@ impl Raft {
             leader.first_of_term = Some(self.log.last_index().next());
             self.append_batch(Batch::default(), effects);
         }
-        let bytes_max = if self.config.batching { self.config.entry_bytes } else { 1 };
+        let requests_max = if self.config.batching { self.config.entry_requests } else { 1 };
         // A majority may commit entries faster than the leader's disk writes them. The leader need not wait for its disk, but the
         // bytes that are not durable on it are limited.
         while let Role::Leader(leader) = &mut self.role
@@ -72,7 +72,11 @@ impl Raft {
             && self.log.last_index().0 - self.commit.0 < self.config.window_entries as u64
             && self.log.undurable_bytes() < self.config.window_bytes
         {
-            let batch = leader.requests.writes.pack(bytes_max).expect("a write is waiting");
+            let batch = leader
+                .requests
+                .writes
+                .pack_at_most(requests_max, self.config.entry_bytes)
+                .expect("a write is waiting");
             effects.batches(&batch);
             self.append_batch(batch, effects);
         }

@@ -15,7 +15,7 @@ use crate::format::{
     numbers::{ABSENT, count},
     place::{SEARCH_PREFIX, Step},
 };
-use crate::{Cell, FaultEffect, OVERLOAD_KIND, Place, Reason, Verdict};
+use crate::{Cell, FaultEffect, Place, Reason, Verdict};
 
 /// Share of the operations due that a system must answer to keep up with an open loop.
 pub const GOODPUT_MIN: f64 = 0.98;
@@ -117,7 +117,7 @@ impl<'a> Search<'a> {
             .filter(|cell| is_confirmation(cell) == has_stepped_down)
             .min_by(|a, b| rate(a).total_cmp(&rate(b)).then(is_of_system(a).cmp(&is_of_system(b))));
         let overload = cells.iter().find_map(|cell| {
-            cell.faults.iter().find(|fault| fault.kind == OVERLOAD_KIND).map(|fault| (*cell, fault))
+            cell.faults.iter().find(|fault| fault.is_overload()).map(|fault| (*cell, fault))
         });
         let beyond = cells
             .iter()
@@ -459,7 +459,7 @@ mod tests {
         let drained = |recovered_ms: Option<u64>| {
             let ns = |ms| ms * 1_000_000;
             let (at_ns, until_ns) = (Some(ns(500)), Some(ns(2_500)));
-            let kind = OVERLOAD_KIND.to_owned();
+            let kind = crate::OVERLOAD_KIND.to_owned();
             let fault = FaultEffect { kind, at_ns, until_ns, recovered_ns: recovered_ms.map(ns), ..fault() };
             let overload = Cell { measure_ms: 8_000, faults: vec![fault], ..at(2_000.0, 30) };
             layout(&View::of(&[at(2_000.0, 3), overload])).unwrap().rows[0][6].value.clone()

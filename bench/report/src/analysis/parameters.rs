@@ -4,6 +4,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 
 use crate::Cell;
 use crate::format::{
+    by_size::{AtSize, VALUE_MIX},
     cell::{OBJECTIVE, UNKNOWN_DURABILITY},
     metrics::{self, Metric},
     numbers::{as_typed, count},
@@ -24,15 +25,18 @@ pub(crate) struct Parameter {
 const PARAMETERS: &[Parameter] = &[
     Parameter {
         metric: metrics::VALUE_BYTES,
-        read: |cell, _| {
-            (cell.value_bytes > 0).then(|| as_typed(metrics::VALUE_BYTES.id, &cell.value_bytes.to_string()))
-        },
+        read: |cell, _| value_sizes(cell),
         caption: |it| format!("values of {it}"),
     },
     Parameter {
         metric: metrics::READ_FRACTION,
         read: |cell, _| cell.is_service().then(|| format!("{} %", count(cell.read_fraction * 100.0))),
         caption: |it| it + " reads",
+    },
+    Parameter {
+        metric: metrics::SWAPS,
+        read: |cell, metric| Some(format!("{} %", count(switch(cell, metric)?.parse::<f64>().ok()? * 100.0))),
+        caption: |it| it + " compare-and-sets",
     },
     Parameter {
         metric: metrics::KEYS,
@@ -117,12 +121,22 @@ impl Parameter {
     }
 }
 
+fn value_sizes(cell: &Cell) -> Option<String> {
+    if cell.by_size.is_empty() {
+        return (cell.value_bytes > 0)
+            .then(|| as_typed(metrics::VALUE_BYTES.id, &cell.value_bytes.to_string()));
+    }
+    let part = |it: &AtSize| format!("{} ({} %)", it.in_words(), (it.share * 1e6).round() / 1e4);
+    Some(Vec::from_iter(cell.by_size.iter().map(part)).join(" and "))
+}
+
 fn switch(cell: &Cell, metric: &Metric) -> Option<String> {
     cell.switches.get(metric.id).cloned()
 }
 
 fn switches(cell: &Cell) -> Option<String> {
-    let elsewhere = PARAMETERS.iter().map(|it| it.metric.id).chain([OBJECTIVE, UNKNOWN_DURABILITY.0]);
+    let elsewhere =
+        PARAMETERS.iter().map(|it| it.metric.id).chain([OBJECTIVE, VALUE_MIX, UNKNOWN_DURABILITY.0]);
     let others = cell.switches.iter().filter(|(name, _)| elsewhere.clone().all(|it| it != *name));
     others.map(|(name, value)| format!("{name}={value}")).reduce(|all, next| format!("{all} {next}"))
 }

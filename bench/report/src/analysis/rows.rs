@@ -45,6 +45,12 @@ pub(crate) struct Rank {
 }
 
 impl Row<'_> {
+    /// The mean over the rounds that have a value. Unlike medians, the means of parts add up to that of the whole.
+    pub(crate) fn mean(&self, read: &dyn Fn(&Cell) -> Option<f64>) -> Option<f64> {
+        let values = Vec::from_iter(self.cells.iter().filter_map(|cell| read(cell)));
+        (!values.is_empty()).then(|| values.iter().sum::<f64>() / values.len() as f64)
+    }
+
     /// Whether this row is the floor with which others are compared.
     pub(crate) fn is_floor(&self) -> bool {
         self.first.system == floor_of(&self.first.system)

@@ -9,13 +9,17 @@ use crate::format::numbers::or_absent;
 const MARGIN: i32 = 8;
 const BAR_HEIGHT: i32 = 18;
 /// The colours of the parts. Dark and light ones alternate, and each pair has its own number of stripes, so that they differ in grey.
-const COLOURS: [Colour; 6] = [
+const COLOURS: [Colour; 10] = [
     Colour(31, 100, 160),
     Colour(250, 190, 120),
     Colour(30, 105, 45),
     Colour(205, 180, 230),
     Colour(110, 75, 60),
     Colour(245, 170, 185),
+    Colour(165, 30, 40),
+    Colour(160, 220, 225),
+    Colour(70, 70, 70),
+    Colour(215, 215, 150),
 ];
 
 /// Bars on one scale.

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use super::{
-    closed, cost, course, effects, load, memory, operations, recovery, regions, sheet::Sheet, spectrum,
-    spread, stages, staleness, sweep, totals,
+    closed, components, cost, course, effects, load, memory, operations, recovery, regions, sheet::Sheet,
+    spectrum, spread, stages, staleness, sweep, totals,
 };
 use crate::Cell;
 use crate::View;
@@ -35,6 +35,8 @@ pub(crate) const STAGES: &str = "Where the time went";
 
 pub(crate) const OVER_TIME: &str = "Throughput and latency over time";
 pub(crate) const COST: &str = "Cost of an operation";
+pub(crate) const COMPONENTS: &str = "Where the CPU time went";
+pub(crate) const OVER_THROUGHPUT: &str = "Latency over throughput, in closed loops";
 const SLOWEST: &str = "The slowest request over time";
 const OVER_LOAD: [(&str, &str, &Quantity); 3] = [
     ("p50-over-load", "Median latency over load", Quantity::P50),
@@ -62,11 +64,7 @@ pub(crate) fn draw(view: &View<'_>, records: &Records, sheet: Sheet<'_>) -> Vec<
     for (name, heading, quantile) in OVER_LOAD {
         add(name, heading, load::chart(view, latencies, quantile).draw(sheet));
     }
-    add(
-        "latency-over-throughput",
-        "Latency over throughput, in closed loops",
-        closed::chart(view).draw(sheet),
-    );
+    add("latency-over-throughput", OVER_THROUGHPUT, closed::chart(view).draw(sheet));
     for (parameter, chart) in sweep::charts(view) {
         add(&format!("over-{parameter}"), "Effect of a parameter", chart.draw(sheet));
     }
@@ -90,6 +88,7 @@ pub(crate) fn draw(view: &View<'_>, records: &Records, sheet: Sheet<'_>) -> Vec<
         add("percentiles", "Latency over percentiles", spectrum::chart(view, cell, latencies).draw(sheet));
     }
     add("stages", STAGES, stages::draw_on(sheet, &explained));
+    add("components", COMPONENTS, components::draw_on(sheet, view));
     add("slowest-request", SLOWEST, course::chart(&explained, courses).draw(sheet));
     if let Some(cell) = rate.or(view.cells().next().map(|cell| &cell.cell[..])) {
         add("cost", COST, cost::draw_on(sheet, cell, view));

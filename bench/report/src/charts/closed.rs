@@ -9,6 +9,9 @@ use crate::View;
 use crate::analysis::quantity::Quantity;
 use crate::format::numbers::{count, nanoseconds};
 
+/// If one line reaches more times as far as another, a linear axis would hide the shorter one.
+const LINEAR_SPAN_MAX: f64 = 20.0;
+
 pub(super) fn chart(view: &View<'_>) -> Chart {
     let place = |cell: &Cell| cell.series().zip(cell.load.strip_prefix("closed:")?.parse().ok());
     let plot = |title: &str, quantile: &Quantity| {
@@ -21,7 +24,12 @@ pub(super) fn chart(view: &View<'_>) -> Chart {
         (!latencies.is_empty()).then_some((latencies, y))
     };
     let Some(median) = plot("p50, closed loop", Quantity::P50) else { return Chart::default() };
-    let x = Axis::from_zero("operations per second", count, lines::xs(&median.0));
+    let peaks = median.0.iter().map(|line| line.points.iter().map(|it| it.x).fold(0.0, f64::max));
+    let x = if peaks.clone().fold(0.0, f64::max) > LINEAR_SPAN_MAX * peaks.fold(f64::INFINITY, f64::min) {
+        Axis::logarithmic("operations per second", count, lines::xs(&median.0))
+    } else {
+        Axis::from_zero("operations per second", count, lines::xs(&median.0))
+    };
     let plots = Vec::from_iter([median].into_iter().chain(plot("p99, closed loop", Quantity::P99)));
     let chart = lines::chart(&plots, &x, None);
     let key =

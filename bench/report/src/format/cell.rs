@@ -20,10 +20,12 @@ pub use self::{
 };
 use crate::format::{
     by_site::AtSite,
+    by_size::AtSize,
     fault_effect,
     groups::{Busiest, GROUPS},
     pauses::Pauses,
     prediction::{self, Prediction},
+    profile::OfRole,
     tail::{Cause, Tail},
     turn::{Totals, Turn},
 };
@@ -62,7 +64,7 @@ pub struct Cell {
     /// `durability` is then `unknown`, and tables, `cells.csv` and `--json` show `unknown` here.
     #[serde(with = "durability::or_unknown")]
     pub durability: Option<Durability>,
-    /// Bytes of one value; 0 without a load.
+    /// Bytes of one value, on average; 0 without a load.
     pub value_bytes: u64,
     /// Share of reads among the operations, 0 to 1.
     pub read_fraction: f64,
@@ -253,6 +255,12 @@ pub struct Cell {
     /// The share that a hypervisor withheld from a fixed probe after a window with much stolen time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probed_stolen_share: Option<f64>,
+    /// Empty unless the sizes of the values are a mix.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub by_size: Vec<AtSize>,
+    /// Empty unless the row is profiled.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub profile: Vec<OfRole>,
     /// When the host machines stood still.
     #[serde(flatten)]
     pub pauses: Pauses,
@@ -303,6 +311,11 @@ impl Cell {
     /// Whether its replicas lead in turn.
     pub(crate) fn rotates_leader(&self) -> bool {
         self.switches.get(ROTATING_ROLES.0).is_some_and(|roles| roles == ROTATING_ROLES.1)
+    }
+
+    /// Whether an option sets its batch size.
+    pub(crate) fn limits_batches(&self) -> bool {
+        self.switches.keys().any(|name| name.ends_with(".entry_requests"))
     }
 
     pub(crate) fn groups(&self) -> u32 {

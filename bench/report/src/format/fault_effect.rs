@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// The kind of fault in which the leader is ordered to transfer its leadership.
 pub const TRANSFER_LEADER: &str = "transfer-leader";
 
-/// The kind of fault in which the load grows.
+/// The kind of fault in which the load grows. A colon and the factor follow, unless that is 2.
 pub const OVERLOAD_KIND: &str = "overload";
 /// The kind of an effect that no planned fault explains: for at least half a second no client got an answer.
 pub const OUTAGE: &str = "outage";
@@ -50,6 +50,9 @@ pub struct FaultEffect {
     /// The same for the operations that were due in the slices from `at_ns` to `until_ns`.
     #[serde(default)]
     pub p99_meanwhile_ns: Option<u64>,
+    /// The same for an overload, from the slice after its backlog was gone until the next fault or the end of the window.
+    #[serde(default)]
+    pub p99_after_ns: Option<u64>,
     /// Operations without a result that are due to this fault: it is the last one that struck by the end of the slice after their first
     /// send, or it still lasted when that one struck. Those that were never sent count for the last fault. `faults.csv` does not have it: see [`count_failures`](crate::format::faults::count_failures).
     #[serde(default)]
@@ -76,6 +79,16 @@ impl FaultEffect {
         Some(self.unavailable_ns?.saturating_sub(self.client_ns?))
     }
 
+    /// Whether the load has grown, by any factor.
+    pub fn is_overload(&self) -> bool {
+        self.kind.split(':').next() == Some(OVERLOAD_KIND)
+    }
+
+    /// The time from the end of an overload until its backlog was gone.
+    pub(crate) fn drained_ns(&self) -> Option<u64> {
+        Some((self.at_ns? + self.recovered_ns?).saturating_sub(self.until_ns?))
+    }
+
     /// Whether it changed the voters.
     pub(crate) fn is_change(&self) -> bool {
         ["replace-follower", "replace-leader", "grow", "shrink"].contains(&&self.kind[..])
@@ -83,7 +96,7 @@ impl FaultEffect {
 
     /// Without answers before the first fault, there is no throughput to recover to. An overload needs none.
     pub(crate) fn can_recover(&self) -> bool {
-        self.at_ns.is_some() && (self.degraded_ns.is_some() || self.kind == OVERLOAD_KIND)
+        self.at_ns.is_some() && (self.degraded_ns.is_some() || self.is_overload())
     }
 
     /// The throughput during a fault. Answers count only within the window of `measure_ms`, even if the fault lasts longer.

@@ -52,6 +52,14 @@ pub struct FaultRow {
     pub p99_meanwhile_ns: Option<u64>,
 }
 
+/// The columns after those of an [`Outage`].
+#[derive(Serialize, Deserialize)]
+pub(super) struct LastColumns {
+    /// [`FaultEffect::p99_after_ns`].
+    #[serde(default)]
+    pub(super) p99_after_ns: Option<u64>,
+}
+
 impl FaultRow {
     /// The lines of a cell.
     pub fn of(cell: &Cell) -> Vec<Self> {
@@ -111,10 +119,12 @@ pub(crate) fn read_faults(input: impl io::Read) -> Result<Vec<FaultRow>, csv::Er
 /// Adds the faults in the contents of `faults.csv` to their cells.
 pub(crate) fn attach(cells: &mut [Cell], contents: &[u8]) -> Result<(), csv::Error> {
     let outages = csv::Reader::from_reader(contents).into_deserialize::<Outage>();
-    for (row, outage) in read_faults(contents)?.into_iter().zip(outages) {
+    let last = csv::Reader::from_reader(contents).into_deserialize::<LastColumns>();
+    for ((row, outage), last) in read_faults(contents)?.into_iter().zip(outages).zip(last) {
         let key = row.key();
         if let Some(cell) = cells.iter_mut().find(|cell| cell.key() == key) {
-            cell.faults.push(outage?.add_to(row.into_effect()));
+            let LastColumns { p99_after_ns } = last?;
+            cell.faults.push(FaultEffect { p99_after_ns, ..outage?.add_to(row.into_effect()) });
         }
     }
     Ok(())

@@ -41,7 +41,7 @@ metrics! {
     ROUND = stored("round", Count, "round, from 1");
     REPLICAS = stored("replicas", Count, "replicas, or the members that a cluster that already runs reports; 0 if it reports none").shown("replicas");
     DURABILITY = stored("durability", Text, "what an acknowledged write survives: with fdatasync a loss of power, with buffered the end of the process, with memory neither; unknown if a cluster that already runs does not say").shown("durability");
-    VALUE_BYTES = stored("value_bytes", Bytes, "size of one value").shown("value");
+    VALUE_BYTES = stored("value_bytes", Bytes, "size of one value; of a range or a mix, the mean").shown("value");
     READ_FRACTION = stored("read_fraction", Share, "reads among the operations").shown("reads");
     KEYS = stored("keys", Count, "keys that the load uses").shown("keys");
     KEY_DISTRIBUTION = stored("key_distribution", Text, "how keys are chosen").shown("key choice");
@@ -193,6 +193,9 @@ metrics! {
     LONGEST_PAUSE = stored("longest_pause_ns", Nanoseconds, "the longest such pause on any host; 0 if there was none").shown("longest\npause");
     ADDED_BY_PAUSES = stored("added_by_pauses", Nanoseconds, "what pauses add to this quantile of the response time, or to the one that a search limits; from a third of it on, they have set it").at(&["added_by_pauses_ns"]).with(&["p50", "p90", "p99", "p999", "objective"]);
     TAIL_PAUSE = stored("tail_pause", Share, "time of the slowest 1 % in which the machine stood still; earlier formats count it for the cause that it interrupted").at(&["tail", "shares", "pause"]);
+    // Format 14.
+    BY_SIZE = stored("by_size", Text, "a JSON array with an object for each part of a mix of value sizes: `smallest_bytes`, `largest_bytes`, the planned `share`, and the quantiles `response_ns`").json();
+    PROFILE = stored("profile", Text, "a JSON array with an object for each `role` of a profiled row, whose `us_per_op` has the sampled CPU time of each component").json();
 }
 
 metrics! {
@@ -233,7 +236,7 @@ metrics! {
     FIRST_CAPACITY = derived("first_capacity", PerSecond, "the capacity that the first round found, on which the overload is based", "first capacity\n/s");
     OBSTACLE = derived("obstacle", Text, "why the next rate failed", "beyond it");
     OVERLOAD = derived("overload", Number, "the throughput under 1.5 times the first round's capacity, relative to that capacity", "over-\nload");
-    DRAINED = derived("drained", Nanoseconds, "from the end of that overload until the backlog was at most twice the largest one before", "drained\nafter");
+    DRAINED = derived("drained", Nanoseconds, "from the end of an overload until the backlog was at most twice the largest one before", "drained\nafter");
     // Faults.
     FAULT = derived("fault", Text, "kind of the fault", "fault");
     STRUCK_AT = derived("struck_at", Nanoseconds, "time of the fault in the window", "at");
@@ -293,9 +296,13 @@ metrics! {
     LOST_SITE = derived("lost_site", Text, "the site that a fault took", "lost\nsite");
     LEADER_AFTER = derived("leader_after", Text, "site of the leader at the end of the loss of a site", "leader\nafter");
     P50_AFTER = derived("p50_after", Nanoseconds, "median response time in the last third of the loss of a site", "p50\nafter");
-    P99_AFTER = derived("p99_after", Nanoseconds, "p99 of the response times in the last third of the loss of a site", "p99\nafter");
+    P99_AFTER = derived("p99_after", Nanoseconds, "p99 of the response times in the last third of the loss of a site, or after an overload had drained", "p99\nafter");
     BY_LEADER = derived("p50_by_leader", Text, "where the next leader is chance: the lowest and the highest p50 after the loss of a site that follow from the distances, over all replicas that may lead then", "by chance of\nthe leader");
     INTERPOLATED = derived("interpolated_capacity", PerSecond, "an estimate between the highest rate that passed and the lowest that failed, by the latency of the SLO or the throughput of the failed rate", "inter-\npolated\n/s");
+    PER_ENTRY = derived("ops_per_entry", Number, "commands in a log entry or a block, on average: the batch size that was reached. Reads count only where they are ordered", "ops/\nentry");
+    SIZE_P50 = derived("size_p50", Nanoseconds, "median response time of the operations on one size of a mix", "p50 of\nthe size");
+    SIZE_P99 = derived("size_p99", Nanoseconds, "p99 of the response times of the operations on one size of a mix", "p99 of\nthe size");
+    SWAPS = derived("rmw_fraction", Share, "the operations that read their key and then compare-and-set it", "compare-\nand-sets");
     FAULT_RETRIES = derived("fault_retries", Count, "commands that clients sent again, from a fault until the next one or the end of the window", "client\nretries");
 }
 

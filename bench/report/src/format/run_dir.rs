@@ -59,6 +59,8 @@ pub(crate) const PAGE_FILE: &str = "report.html";
 const SAMPLES_FILE: &str = "operations.jsonl";
 /// File name of the memory over time. The file exists only if a window was long enough.
 const MEMORY_FILE: &str = "memory.jsonl";
+/// File name of the folded stacks. The file exists only if a row is profiled.
+pub const STACKS_FILE: &str = "stacks.folded";
 /// The manifest as it was when the run began. Only an unfinished run has it.
 const BEGUN_FILE: &str = "begun.json";
 

@@ -122,6 +122,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
     let origin = &view.origin;
     let (table, sheet) = (|layout: &Layout| table(layout, origin), Sheet::PAGE.of(origin));
     text.extend(short::layout(view, short::COLUMNS).map(|layout| wide(&html_table(&layout))));
+    text.extend(short::supplements(view, short::COLUMNS).iter().map(|layout| wide(&html_table(layout))));
     text += &paragraph(&short::remarks(view).join("\n"));
     let mut charts = catalogue::draw(view, &records, sheet);
     charts.retain(|chart| catalogue::has_enough_points(chart, view));
@@ -178,9 +179,11 @@ fn main_charts(view: &View<'_>, charts: &mut Vec<Drawn>, sheet: Sheet<'_>) -> Ve
     if short::has_faults(plain) {
         main.extend(take(catalogue::OVER_TIME));
     } else {
+        main.extend(take(catalogue::OVER_THROUGHPUT));
         main.extend(overview::ratios(sheet, plain));
         main.extend(overview::latencies(sheet, plain));
     }
+    main.extend(take(catalogue::COMPONENTS));
     main.extend(take(catalogue::COST));
     main
 }

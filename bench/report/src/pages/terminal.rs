@@ -21,6 +21,9 @@ pub fn short(view: &View<'_>, terminal: Option<u16>) -> String {
     let width = terminal.map_or(short::COLUMNS, |columns| columns.min(short::COLUMNS));
     let mut text =
         short::layout(view, width).map(|layout| upright(&layout, width) + "\n").unwrap_or_default();
+    for layout in short::supplements(view, width) {
+        text += &(upright(&layout, width) + "\n");
+    }
     for sentence in [short::conclusion(view)].into_iter().chain(short::remarks(view)) {
         text += &paragraph(&sentence, Some(width));
     }
@@ -42,7 +45,9 @@ pub fn tables(all: &View<'_>, width: Option<u16>) -> String {
         rows.into_iter().chain(counters::layouts(&listed)).chain(ratios).chain(answers.into_iter().flatten());
     let tables = tables.chain(usage::narrow(view)).chain(sites::layouts(view, true).into_iter().flatten());
     let tables = tables.chain(groups::layout(view, Extent::Whole)).chain(what_if::layout(all));
-    let text: String = tables.map(|layout| render(&layout.labelled(origin), width) + "\n").collect();
+    let tables = tables.map(|layout| layout.labelled(origin));
+    let tables = tables.chain(short::supplements(all, width.unwrap_or(u16::MAX)));
+    let text: String = tables.map(|layout| render(&layout, width) + "\n").collect();
     let notes = match notes(&listed, row_count, width) {
         none if none.is_empty() && listed.cells.len() < view.cells.len() => {
             paragraph(&verdicts_in_words(view), width)

@@ -4,19 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::View;
 use crate::analysis::doubt::Doubt;
-use crate::analysis::quantity::Quantity;
+use crate::analysis::quantity::{Part, Quantity};
 use crate::analysis::view::verdicts_in_words;
 use crate::analysis::{capacity::Capacity, causes::causes, objective::Objective, rows::Row, sites::Sited};
 use crate::format::{
     faults::has_struck,
+    metrics::P99_MEANWHILE,
     numbers::{as_typed, count, nanoseconds, or_absent},
     place::{LOAD, short_name},
 };
+use crate::tables::fault_table::Fault;
 use crate::tables::ranking::{certainty, keep_comparable};
 use crate::tables::{congestion, groups, layout::Entry, lost_sites, sites, unrecovered, what_if};
 use crate::{Cell, Place, Validity, spread::Spread};
 
-/// A wrong verdict if there is one; otherwise the capacities, the longest outage, or the fastest and the slowest row under one load.
+/// A wrong verdict if there is one; otherwise the capacities, the longest outage, the p99 in a burst, or the fastest and the slowest row under one load.
 pub fn sentence(view: &View<'_>) -> String {
     if view.cells.is_empty() {
         return "Nothing was measured.".to_owned();
@@ -25,6 +27,7 @@ pub fn sentence(view: &View<'_>) -> String {
     let said = of_verdicts(view)
         .or_else(|| of_capacities(plain))
         .or_else(|| of_faults(plain))
+        .or_else(|| of_bursts(plain))
         .or_else(|| of_sites(plain))
         .or_else(|| of_loads(plain));
     let losses = lost_sites::sentences(plain);
@@ -96,7 +99,7 @@ fn of_faults(view: &View<'_>) -> Option<String> {
     let (mut outages, mut is_any_cut_off) = (Vec::new(), false);
     for cell in struck {
         is_any_cut_off |= cell.faults.iter().any(|it| it.is_cut_off);
-        for fault in &cell.faults {
+        for fault in cell.faults.iter().filter(|it| !it.is_overload()) {
             outages.extend(fault.unavailable_ns.map(|ns| (ns, cell, fault.kind.clone())));
         }
         // One site may wait while the others are answered.
@@ -108,6 +111,34 @@ fn of_faults(view: &View<'_>) -> Option<String> {
     // Any time that was cut off may be the longest.
     let time = if is_any_cut_off { "at least " } else { "" }.to_owned() + &nanoseconds(ns as f64);
     Some(format!("The longest outage is {time}, of {system} under {kind}"))
+}
+
+/// The lowest and the highest p99 during an overload. One that pauses have set is not ranked.
+fn of_bursts(view: &View<'_>) -> Option<String> {
+    let during = Quantity::of_metric(P99_MEANWHILE);
+    let mut bursts = Vec::new();
+    for fault in Fault::all(view.fixed()).into_iter().filter(Fault::is_overload) {
+        let doubt = Doubt::of_figure(&during.at(Part::Fault(fault.place)), &fault.line.cells);
+        bursts.extend(fault.median(&during).map(|ns| (ns, doubt, fault)));
+    }
+    if bursts.iter().any(|(_, doubt, _)| doubt.is_result()) {
+        bursts.retain(|(_, doubt, _)| doubt.is_result());
+    }
+    bursts.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let ends = [bursts.first()?, bursts.last()?];
+    let settings = ends.map(|(.., fault)| in_words(fault.line.first));
+    let names = names([0, 1].map(|end| (&ends[end].2.line.first.system[..], &settings[end][..])));
+    let [lowest, highest] = [0, 1].map(|end| {
+        let (ns, doubt, fault) = ends[end];
+        let kind = if ends[0].2.kind() == ends[1].2.kind() {
+            String::new()
+        } else {
+            format!(" under {}", fault.kind())
+        };
+        format!("{}{} for {}{kind}", nanoseconds(*ns), doubt.remark(), names[end])
+    });
+    let second = if bursts.len() > 1 { format!(" and {highest}") } else { String::new() };
+    Some(format!("During the burst, the p99 is {lowest}{second}"))
 }
 
 /// Of the rows with clients at several sites, if they are all comparable.

@@ -80,6 +80,10 @@ fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {
             "caught up: from the restart until the replica had executed the others' log",
         ),
         (
+            is_whole && any(FaultEffect::is_overload),
+            "drained after: from the end of an overload until its backlog was gone; p99 after: from then on",
+        ),
+        (
             any(FaultEffect::is_change),
             "caught up: until the new replica voted; p99: of the operations due before the first fault, and until this one was over",
         ),
@@ -104,6 +108,10 @@ impl<'a> Fault<'a> {
 
     pub(super) fn kind(&self) -> &'a str {
         &self.repeats[0].kind
+    }
+
+    pub(super) fn is_overload(&self) -> bool {
+        self.repeats[0].is_overload()
     }
 
     pub(super) fn failed(&self) -> u64 {

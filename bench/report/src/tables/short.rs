@@ -3,8 +3,10 @@
 mod faults;
 mod loads;
 pub(crate) mod names;
+mod profile;
 mod remarks;
 mod sites;
+mod sizes;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,6 +43,13 @@ pub(crate) fn layout(all: &View<'_>, width: u16) -> Option<Layout> {
         .or_else(|| with(Names::Apart).filter(|layout| fits(layout, width)))
         .or_else(|| with(Names::Joined));
     Some(layout?.labelled(&all.origin))
+}
+
+/// The tables that follow it, for a mix of value sizes and for a profile.
+pub(crate) fn supplements(all: &View<'_>, width: u16) -> Vec<Layout> {
+    let view = &plain(all);
+    let tables = sizes::layout(view, width).into_iter().chain(profile::layouts(view, width));
+    tables.map(|layout| layout.labelled(&all.origin)).collect()
 }
 
 #[derive(Clone, Copy)]

@@ -265,7 +265,7 @@ impl Budget {
 
 /// The operations of an open loop; `None` for a closed loop.
 fn operations(trial: &Trial<'_>) -> Option<f64> {
-    let time = trial.point.warmup(trial.plan.warmup) + trial.measure();
+    let time = trial.point.warmup(trial.plan.warmup) + trial.measure() + trial.point.faults.added_load();
     Some(trial.point.load.rate_per_s()? * time.as_secs_f64())
 }
 
@@ -282,5 +282,5 @@ pub(crate) fn note_writes(point: &Point, writes: u64) {
 
 fn write_bytes(point: &Point, running: &Running, product: &Product) -> u64 {
     let key_bytes = running.contact.prefix.len() + NUMBER_BYTES_MAX + KEY_BYTES;
-    (product.stored_bytes)(key_bytes as u64 + u64::from(point.values.largest()))
+    (product.stored_bytes)(key_bytes as u64 + u64::from(point.values.budgeted()))
 }

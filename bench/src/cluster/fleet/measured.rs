@@ -298,7 +298,8 @@ fn emulated(trial: &Trial<'_>) -> Handicap {
 fn sizing(trial: &Trial<'_>) -> Sizing {
     let point = trial.point;
     let further_s = if trial.saturates() && point.system.has_leader() { SATURATION_S } else { 0.0 };
-    let seconds = further_s + (point.warmup(trial.plan.warmup) + trial.measure()).as_secs_f64();
+    let seconds = further_s
+        + (point.warmup(trial.plan.warmup) + trial.measure() + point.faults.added_load()).as_secs_f64();
     let groups = f64::from(point.groups);
     let per_s = match point.load {
         Load::Offered(Offered::Closed { outstanding }) => {
@@ -309,7 +310,7 @@ fn sizing(trial: &Trial<'_>) -> Sizing {
     };
     let writes = (per_s * seconds * (1.0 - point.mix.read_fraction()) + f64::from(point.keys)) / groups;
     // A replica may hold a write twice: in its log, and in the block in which it arrived.
-    let growth = 2 * writes as u64 * (u64::from(point.values.largest()) + OPERATION_BYTES);
+    let growth = 2 * writes as u64 * (u64::from(point.values.budgeted()) + OPERATION_BYTES);
     let share = machine::memory_limit_bytes().unwrap_or_default()
         / WARM_MEMORY_SHARE
         / u64::from(point.all_processes());

@@ -88,6 +88,7 @@ impl RunArgs {
             ("key_distribution", &cell.key_distribution),
             ("read_fraction", &cell.read_fraction),
             ("delete_fraction", &cell.delete_fraction),
+            ("cas_fraction", &cell.cas_fraction),
             ("acquire", &cell.acquire),
             ("slo", &self.slo),
             ("value_bytes", &cell.value_bytes),
@@ -118,6 +119,7 @@ impl RunArgs {
             ("sites", &cell.sites),
             ("distances", &cell.distances),
             ("faults", &self.faults),
+            ("profile", &cell.profile),
         ])
     }
 

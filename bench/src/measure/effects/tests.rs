@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use proptest::{collection, prelude::*};
+use qlab_loadgen::arrivals::Surge;
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::Times;
 use rand::{RngExt, SeedableRng};
@@ -194,10 +195,30 @@ fn an_overload_ends_when_its_backlog_is_answered() {
         slices(completed).trace().drained_ns((START_NS + 200 * MS, u64::MAX), START_NS + 400 * MS)
     };
     assert_eq!(drained(&[100, 100, 100, 100, 100]), Some(0));
-    assert_eq!(drained(&[100, 100, 60, 80, 120, 130, 110, 100]), Some(400 * MS));
+    assert_eq!(drained(&[100, 100, 60, 80, 120, 130, 110, 100]), Some(500 * MS));
     assert_eq!(drained(&[100, 100, 60, 80, 120]), None);
     let disturbed_later = [100, 100, 60, 80, 160, 100, 40, 160];
-    assert_eq!(drained(&disturbed_later), Some(200 * MS));
+    assert_eq!(drained(&disturbed_later), Some(300 * MS));
+}
+
+#[test]
+fn the_time_to_drain_a_burst_is_known_to_milliseconds() {
+    // One arrival in each millisecond, five in the burst, and a server that answers three.
+    for (burst_ms, draining_ms) in [(30, 30), (150, 150), (200, 200)] {
+        let (mut recorder, mut free_ns) = (Recorder::new(window(&[0; 10]), 100 * MS), 0);
+        let surge = Surge { start_ns: 200 * MS, length_ns: burst_ms * MS, factor: 5.0 };
+        for intended_ns in (0..2_000).map(|number| START_NS + surge.due_ns(number * MS)) {
+            free_ns = free_ns.max(intended_ns) + MS / 3;
+            recorder.answered(
+                Class::Write,
+                Times { intended_ns, sent_ns: intended_ns, completed_ns: free_ns },
+                false,
+            );
+        }
+        let (at_ns, until_ns) = (START_NS + 200 * MS, START_NS + (200 + burst_ms) * MS);
+        let drained_ns = Trace::of(&recorder, OPEN).drained_ns((at_ns, u64::MAX), until_ns).unwrap();
+        assert!(drained_ns.abs_diff((burst_ms + draining_ms) * MS) <= 2 * MS, "{burst_ms}: {drained_ns}");
+    }
 }
 
 #[test]
@@ -212,7 +233,7 @@ fn operations_that_were_given_up_leave_the_backlog() {
         }
     }
     let drained = Trace::of(&recorder, OPEN).drained_ns((START_NS + 200 * MS, u64::MAX), START_NS + 400 * MS);
-    assert_eq!(drained, Some(300 * MS));
+    assert_eq!(drained, Some(400 * MS));
 }
 
 #[test]

@@ -63,7 +63,7 @@ impl Remote {
         berth.carry_out(&Order::Load(Box::new(load)));
         let (mut has_begun, mut is_stopped) = (false, false);
         let (mut packed, mut interference) = (Packed::default(), Interference::default());
-        let (mut ended, mut unanswered) = (None::<Outcome>, 0);
+        let (mut ended, mut unanswered, mut stacks) = (None::<Outcome>, 0, Vec::new());
         let mut outcome = loop {
             if let Some(outcome) = ended.take_if(|_| unanswered == 0) {
                 break outcome;
@@ -93,6 +93,7 @@ impl Remote {
                     took(*taken);
                 }
                 Ok(Report::Interference(reported)) => (interference, unanswered) = (reported, unanswered - 1),
+                Ok(Report::LoadStacks(reported)) => stacks = reported,
                 Ok(Report::Operations(chunk)) => packed.chunks.push(chunk),
                 Ok(Report::Sightings(sightings)) => packed.sightings = Some(sightings),
                 Ok(Report::LoadEnded { outcome: Ok(outcome), parts }) => {
@@ -110,7 +111,7 @@ impl Remote {
             }
         };
         outcome.recorder.begin_at(outcome.recorder.window().start_ns.wrapping_sub(ahead_ns));
-        Ok(Loaded { outcome, by_site: Vec::new(), packed: vec![packed], interference })
+        Ok(Loaded { outcome, by_site: Vec::new(), packed: vec![packed], interference, stacks })
     }
 }
 

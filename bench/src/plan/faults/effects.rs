@@ -88,8 +88,9 @@ impl Kind {
                 "Datagrams that any replica sends take longer, by default 10 ms and at most 5 s. That includes \
                  those to clients."
             }
-            Self::Overload => {
-                "An open loop offers twice its rate. The system has recovered when no backlog is left."
+            Self::Overload(_) => {
+                "A burst: an open loop offers a multiple of its rate, by default twice. The system has recovered \
+                 when no backlog is left."
             }
             Self::Byzantine(_, Behaviour::Silent) => {
                 "A Byzantine replica proposes nothing when it leads. Its votes are correct."

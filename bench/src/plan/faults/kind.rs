@@ -45,8 +45,8 @@ pub enum Kind {
     Loss(Share),
     /// The replicas' datagrams take this much longer.
     Delay(Duration),
-    /// An open loop offers twice its rate.
-    Overload,
+    /// An open loop offers a multiple of its rate.
+    Overload(Factor),
     /// A replica becomes Byzantine, and remains so if its role changes. The messages that it has sent stay effective after
     /// the fault, so it counts as faulty for the rest of the run.
     Byzantine(Victim, Behaviour),
@@ -113,9 +113,23 @@ impl Share {
     }
 }
 
+/// A multiple of a rate in thousandths, so that it is written as it was typed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Factor(u32);
+
+impl Factor {
+    /// That of an overload which names none.
+    pub const TWICE: Self = Self(2_000);
+
+    /// Above 1.
+    pub fn get(self) -> f64 {
+        f64::from(self.0) / 1e3
+    }
+}
+
 impl Kind {
     /// Every name that a schedule may have, and an example of each argument. A kind with several names is written by the first one.
-    pub const NAMES: [(&'static str, Self); 46] = [
+    pub const NAMES: [(&'static str, Self); 47] = [
         ("kill-leader", Self::Kill(Victim::Leader)),
         ("kill-follower", Self::Kill(Victim::Follower)),
         ("kill:2", Self::Kill(Victim::Replica(2))),
@@ -149,7 +163,8 @@ impl Kind {
         ("loss:20%", Self::Loss(Share::percent(20))),
         ("delay", Self::Delay(DELAY_DEFAULT)),
         ("delay:5ms", Self::Delay(Duration::from_millis(5))),
-        (OVERLOAD_KIND, Self::Overload),
+        (OVERLOAD_KIND, Self::Overload(Factor::TWICE)),
+        ("overload:5", Self::Overload(Factor(5_000))),
         ("silent-leader", Self::Byzantine(Victim::Leader, Behaviour::Silent)),
         ("silent-follower", Self::Byzantine(Victim::Follower, Behaviour::Silent)),
         ("silent:2", Self::Byzantine(Victim::Replica(2), Behaviour::Silent)),
@@ -200,6 +215,10 @@ impl Kind {
                 | Self::LoseSite(_)
                 | Self::Crash { .. }
         )
+    }
+
+    pub(crate) const fn is_overload(self) -> bool {
+        matches!(self, Self::Overload(_))
     }
 
     pub(crate) fn is_byzantine(self) -> bool {
@@ -269,6 +288,7 @@ impl FromStr for Kind {
             }
             Self::SlowDisk(victim, _) => delay(argument).map(|time| Self::SlowDisk(victim, time)),
             Self::Loss(_) => argument.parse().map(Self::Loss),
+            Self::Overload(_) => argument.parse().map(Self::Overload),
             Self::Delay(_) => delay(argument).map(Self::Delay),
             _ => Err(format!("{name} takes no argument: remove :{argument}")),
         }
@@ -292,6 +312,7 @@ impl fmt::Display for Kind {
             Self::SlowDisk(Victim::Follower, time) => write!(f, "slow-disk-follower:{}", written(time)),
             Self::SlowDisk(victim, time) => write!(f, "slow-disk:{victim}:{}", written(time)),
             Self::Loss(Share(ppm)) => write!(f, "loss:{}%", qlab_input::written_number(f64::from(ppm) / 1e4)),
+            Self::Overload(factor) => write!(f, "{OVERLOAD_KIND}:{}", factor.get()),
             Self::Delay(time) => write!(f, "delay:{}", written(time)),
             Self::Byzantine(victim, behaviour) => write!(f, "{}:{victim}", behaviour.name()),
             Self::Crash { .. } => f.write_str("gossip.kills"),
@@ -347,6 +368,18 @@ impl FromStr for Share {
     }
 }
 
+impl FromStr for Factor {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let thousandths = (qlab_input::number(text.trim().trim_end_matches(['x', '×']))? * 1e3).round();
+        let is_valid = (1_001.0..=1e9).contains(&thousandths);
+        is_valid
+            .then_some(Self(thousandths as u32))
+            .ok_or_else(|| format!("{text:?} is not a factor from 1.001 to a million, such as 5"))
+    }
+}
+
 fn ends(text: &str) -> Result<(End, End), String> {
     let end = |text: &str| match qlab_input::name(text, [("others", End::Others)], |(name, _)| *name) {
         Some((_, others)) => Ok(others),
@@ -394,6 +427,8 @@ mod tests {
             ("loss:0.3", "loss:30%"),
             ("loss:0.5%", "loss:0.5%"),
             ("delay:2000us", "delay:2ms"),
+            ("overload:2", "overload"),
+            ("overload:1.25x", "overload:1.25"),
         ] {
             let kind: Kind = typed.parse().unwrap();
             assert_eq!((kind.to_string(), normal.parse()), (normal.to_owned(), Ok(kind)));

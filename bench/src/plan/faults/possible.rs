@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use qlab_loadgen::arrivals::RATE_PER_S_MAX;
 use qlab_report::Durability;
 use qlab_system::Leader;
 
@@ -88,7 +89,12 @@ impl Point {
 
     /// Why the point cannot take a fault while it has this many voters; `None` if it can.
     pub(super) fn refusal_of(&self, kind: Kind, voters: u32) -> Option<String> {
-        if kind == Kind::Overload {
+        if let Kind::Overload(factor) = kind {
+            if self.load.rate_per_s().is_some_and(|per_s| per_s * factor.get() > RATE_PER_S_MAX) {
+                return Some(format!(
+                    "{kind} exceeds {RATE_PER_S_MAX} operations per second: lower the factor"
+                ));
+            }
             let is_closed = self.load.rate_per_s().is_none() && self.percent_of.is_none();
             return is_closed.then(|| "an overload needs an open loop, whose rate grows".to_owned());
         }

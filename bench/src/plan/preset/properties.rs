@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use qlab_loadgen::keys::{KEYS_MAX, KeyDistribution, YCSB_SKEW};
 use qlab_loadgen::mix::Mix;
-use qlab_loadgen::values::{VALUE_BYTES_MIN, ValueSizes};
+use qlab_loadgen::sizes::{VALUE_BYTES_MIN, ValueSizes};
 
 use super::{NO_SCANS, Preset};
 
@@ -170,11 +170,14 @@ mod tests {
                     fieldcount=4\nfieldlengthdistribution=uniform\n";
         let read = workload("w", text).unwrap();
         assert_eq!((Some(read.mix), read.keys), (Mix::of(0.5, 0.25, 0.25), Some(50)));
-        assert_eq!((read.key_distribution, read.values), ("latest".parse().ok(), "8-400".parse().ok()));
+        assert_eq!(
+            (read.key_distribution, read.values),
+            ("latest".parse().ok(), ValueSizes::uniform(8..=400).ok())
+        );
         let defaults = workload("w", "scanproportion=0\nrequestdistribution=Hotspot").unwrap();
         assert_eq!(
             (Some(defaults.mix), defaults.keys, defaults.values),
-            (Mix::reads(0.95), None, "1000".parse().ok())
+            (Mix::reads(0.95), None, ValueSizes::fixed(1000).ok())
         );
         assert_eq!(defaults.key_distribution, "hotspot:0.2:0.8".parse().ok());
     }

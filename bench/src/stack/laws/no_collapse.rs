@@ -14,7 +14,7 @@ use qlab_loadgen::keys::KeyDistribution;
 use qlab_report::format::numbers::{bytes, count};
 
 use super::{Broken, quiet, siblings};
-use crate::plan::{Fault, Kind, OVERLOAD, Point};
+use crate::plan::{Factor, Fault, Kind, Point};
 use crate::stack::capacity::{Basis, Capacity, MIX_OPERATIONS_MIN, outstanding_max, throughput_per_s};
 use crate::stack::conditions::Conditions;
 use crate::stack::machine::LARGE_BYTES;
@@ -73,7 +73,9 @@ pub(super) fn overload(basis: &Basis<'_>) -> Option<Offer> {
     let offer = Offer {
         arrivals: Arrivals::Open { per_s: AROUND_OVERLOAD * capacity.per_s },
         length: duration + 2 * margin,
-        faults: [Fault { kind: Kind::Overload, start: margin, duration }].into_iter().collect(),
+        faults: [Fault { kind: Kind::Overload(Factor::TWICE), start: margin, duration }]
+            .into_iter()
+            .collect(),
         is_quiet: Some(quiet::holds),
     };
     let waiting = outstanding(basis, &offer);
@@ -190,8 +192,8 @@ fn outstanding(Basis { conditions, capacity }: &Basis<'_>, offer: &Offer) -> u32
     match offer.arrivals {
         Arrivals::Closed { outstanding } => outstanding,
         Arrivals::Open { per_s } => {
-            let excess =
-                (OVERLOAD * per_s - capacity.per_s) * conditions.stretched(OVERLOAD_TIME).as_secs_f64();
+            let excess = (Factor::TWICE.get() * per_s - capacity.per_s)
+                * conditions.stretched(OVERLOAD_TIME).as_secs_f64();
             outstanding_max(conditions).min(capacity.outstanding + excess as u32)
         }
     }

@@ -8,6 +8,9 @@ use qlab_kernel::{Batch, Effects, Protocol, Refusal, Request, Ticket};
 use crate::WaitingReads;
 use crate::copies::LogMemory;
 
+/// More requests than the bytes of an entry have room for.
+pub const ENTRY_REQUESTS_MAX: usize = 1 << 16;
+
 /// Writes that have arrived and are not in the log yet.
 #[derive(Debug, Default)]
 pub struct Intake {
@@ -41,10 +44,15 @@ impl Intake {
     ///
     /// `None` if no request waits.
     pub fn pack(&mut self, bytes_max: usize) -> Option<Batch> {
+        self.pack_at_most(ENTRY_REQUESTS_MAX, bytes_max)
+    }
+
+    /// The same with a limit on the requests, too.
+    pub fn pack_at_most(&mut self, requests_max: usize, bytes_max: usize) -> Option<Batch> {
         let bytes_max = bytes_max.min(BATCH_BYTES_MAX);
         let (mut count, mut bytes) = (0, 0);
         for (_, batch) in &self.waiting {
-            if count > 0 && bytes + batch.len() > bytes_max {
+            if count > 0 && (count >= requests_max || bytes + batch.len() > bytes_max) {
                 break;
             }
             count += 1;

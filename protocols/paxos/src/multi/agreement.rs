@@ -124,13 +124,15 @@ impl MultiPaxos {
     /// Phase 2a: first proposes again what earlier ballots left in their slots, with no-ops in the gaps, and then new writes.
     pub(super) fn propose(&mut self, now: Time, effects: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
-        let bytes_max = if self.config.batching { self.config.entry_bytes } else { 1 };
+        let requests_max = if self.config.batching { self.config.entry_requests } else { 1 };
         // A quorum may accept values faster than the leader's disk writes them. The leader need not wait for its disk, but the
         // bytes that are not durable on it are limited.
         while leader.open.len() < self.config.window_entries
             && leader.writing_bytes < self.config.window_bytes
         {
-            let Some(batch) = leader.next_value(&self.slots, bytes_max) else { return };
+            let Some(batch) = leader.next_value(&self.slots, requests_max, self.config.entry_bytes) else {
+                return;
+            };
             effects.batches(&batch);
             let (ballot, index) = (self.promised, leader.next);
             let lsn = effects.persist(Record::Accept { ballot, index, batch: batch.clone() });
@@ -412,11 +414,12 @@ impl Leader {
     }
 
     /// The next value to propose, if there is one.
-    fn next_value(&mut self, slots: &Slots, bytes_max: usize) -> Option<Batch> {
+    fn next_value(&mut self, slots: &Slots, requests_max: usize, bytes_max: usize) -> Option<Batch> {
+        let mut pack = || self.requests.writes.pack_at_most(requests_max, bytes_max);
         if self.next > self.inherited_last {
-            return if self.handover.is_active() { None } else { self.requests.writes.pack(bytes_max) };
+            return if self.handover.is_active() { None } else { pack() };
         }
-        mutant!(OVERWRITES, { return Some(self.requests.writes.pack(bytes_max).unwrap_or_default()) });
+        mutant!(OVERWRITES, { return Some(pack().unwrap_or_default()) });
         let fetched = self.inherited.remove(&self.next);
         let value = fetched.or_else(|| slots.get(self.next).map(|slot| slot.batch.clone()));
         Some(value.unwrap_or_default())

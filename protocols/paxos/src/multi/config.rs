@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use qlab_kernel::limits::{BATCH_BYTES_MAX, SNAPSHOT_CHUNK_BYTES};
 use qlab_parts::config::{Describe, in_range, millis, require, some_millis};
+use qlab_parts::intake::ENTRY_REQUESTS_MAX;
 use qlab_parts::{ConfigError, Configuration, election};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -58,6 +59,8 @@ pub struct Config {
     pub batching: bool,
     /// Maximum bytes of a slot that holds several requests, 1 to 1048576. A longer request gets its own slot.
     pub entry_bytes: usize,
+    /// Maximum number of requests in a slot, 1 to 65536: the batch size of the papers. The leader never waits to reach it.
+    pub entry_requests: usize,
     /// Maximum number of proposed slots that are not chosen, and of slots in flight to an acceptor. 1 turns pipelining off.
     pub window_entries: usize,
     /// Once this many bytes are in flight to an acceptor, it is sent no further value. The leader also proposes nothing while
@@ -103,6 +106,7 @@ impl Default for Config {
             election: Election::Canvass,
             batching: true,
             entry_bytes: 256 << 10,
+            entry_requests: ENTRY_REQUESTS_MAX,
             window_entries: 8,
             window_bytes: 8 << 20,
             intake_bytes_max: 64 << 20,
@@ -143,6 +147,7 @@ impl Configuration for Config {
             || "election = omni can replace a leader at any time, so that no lease holds: set reads = confirm",
         )?;
         in_range("entry_bytes", self.entry_bytes, 1..=BATCH_BYTES_MAX)?;
+        in_range("entry_requests", self.entry_requests, 1..=ENTRY_REQUESTS_MAX)?;
         in_range("window_entries", self.window_entries, 1..=1 << 16)?;
         in_range("window_bytes", self.window_bytes, 1..=1 << 30)?;
         in_range("intake_bytes_max", self.intake_bytes_max, BATCH_BYTES_MAX..=1 << 30)?;

@@ -212,6 +212,18 @@ pub struct Status {
 }
 
 impl Status {
+    /// The role and the number of the replica.
+    pub(crate) fn process_name(&self) -> String {
+        let role = match self.leader {
+            Some(leader) if leader == self.node => "leader",
+            Some(_) => "follower",
+            None => "replica",
+        };
+        format!("{role}-{}", self.node)
+    }
+}
+
+impl Status {
     /// A time since which the replica's content has not changed: that of its last record, or else that of this status.
     #[must_use]
     pub fn unchanged_since_ns(&self) -> u64 {

@@ -313,7 +313,11 @@ impl Host<'_> {
 
     fn execute_order(&mut self, order: Order) -> anyhow::Result<()> {
         match order {
-            Order::Status => report(&Report::Status(Box::new(self.status()))),
+            Order::Status => {
+                let status = self.status();
+                qlab_os::thread::rename(&status.process_name());
+                report(&Report::Status(Box::new(status)));
+            }
             Order::Observations => report(&self.observations.take()),
             Order::Track { one_in } => self.observations.track(one_in),
             Order::Tracing { is_on: true } => self.tracer.start(clock::now()),

@@ -42,6 +42,14 @@ pub fn spawn<T: Send + 'static>(
     Ok(JoinHandle(Handle::Modelled(Mutex::new(result))))
 }
 
+/// Sets the name that `top` and `perf` show for the calling thread, and for its process if it is the first one. Linux keeps 15 bytes.
+pub fn rename(name: &str) {
+    if let Some(name) = std::ffi::CString::new(name).ok().filter(|_| !model::is_active()) {
+        // Nothing depends on a name.
+        let _ = rustix::thread::set_name(&name);
+    }
+}
+
 impl<T> JoinHandle<T> {
     /// Waits for the thread's result, or for its panic.
     pub fn join(self) -> std::thread::Result<T> {

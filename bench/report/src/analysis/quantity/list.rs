@@ -9,7 +9,7 @@ use super::source::{Source::*, real};
 use crate::analysis::capacity::visible_p99_ns;
 use crate::format::metrics::Unit::{Count, Microseconds, Nanoseconds, Number};
 use super::bounds;
-use crate::format::{congestion::limiting_share, latencies::Times::*, metrics::*, numbers::ratio, pauses::has_set};
+use crate::format::{congestion::limiting_share, latencies::Times::*, metrics::*, numbers::ratio, pauses::has_set, profile::Component};
 use crate::{Cell, FaultEffect, Gossip, Verdict};
 
 /// Small virtual machines often pause for so long.
@@ -76,8 +76,8 @@ pub(super) static LIST: &[Definition] = &[
     figure("unrecovered", "unrecovered", own(Count, "faults after which the system did not recover"), Failure, Whole(|it| it.unrecovered())).compared_if(|it| it.fault_schedule.is_some()).join(Total),
     figure("meanwhile", "meanwhile_per_s", MEANWHILE, Detail, Fault(every, |it, row| it.answered_per_s(row.measure_ms))).better(More).on(&[Faults]),
     figure("caught up", "caught_up_ns", CAUGHT_UP, Wait, Fault(catches_up, |it, _| real(it.caught_up_ns))).slack(PAUSE_NS).on(&[Faults]),
-    figure("p99 before", "p99_before_ns", P99_BEFORE, Detail, Fault(every, |it, _| real(it.p99_before_ns))).slack(PAUSE_NS).quantile(990).on(&[Faults]).if_any(changes_voters),
-    figure("p99 meanwhile", "p99_meanwhile_ns", P99_MEANWHILE, Detail, Fault(every, |it, _| real(it.p99_meanwhile_ns))).slack(PAUSE_NS).quantile(990).on(&[Faults]).if_any(changes_voters),
+    figure("p99 before", "p99_before_ns", P99_BEFORE, Detail, Fault(every, |it, _| real(it.p99_before_ns))).slack(PAUSE_NS).quantile(990).on(&[Faults]).if_any(has_p99_of_faults),
+    figure("p99 meanwhile", "p99_meanwhile_ns", P99_MEANWHILE, Detail, Fault(every, |it, _| real(it.p99_meanwhile_ns))).slack(PAUSE_NS).quantile(990).on(&[Faults]).if_any(has_p99_of_faults),
     figure("failed in fault", "failed_in_fault", own(Count, "operations without a result that are due to one fault"), Context, Fault(every, |it, row| attributes_failures(row).then_some(it.failed as f64))).join(Total),
     // Decisions of single values, and locks.
     figure("round trips/decision", "round_trips_per_decision", ROUND_TRIPS, Cost, Real(|it| it.round_trips_per_decision)).on(&[Main]),
@@ -128,7 +128,7 @@ pub(super) static LIST: &[Definition] = &[
     figure("first capacity", "first_capacity_per_s", FIRST_CAPACITY, Context, Overload(|it, _, _| it.first_per_s())).better(More),
     figure("overload throughput", "overload_per_s", MEANWHILE, Context, Overload(|_, row, it| it.answered_per_s(row.measure_ms))).better(More),
     figure("overload", "overload_ratio", OVERLOAD, Detail, Overload(|search, row, it| Some(it.answered_per_s(row.measure_ms)? / search.first_per_s()?))).better(More).form(ratio),
-    figure("drained", "drained_ns", DRAINED, Detail, Overload(|_, _, it| Some((it.at_ns? + it.recovered_ns?).saturating_sub(it.until_ns?) as f64))).slack(SLICE_NS),
+    figure("drained", "drained_ns", DRAINED, Detail, Overload(|_, _, it| real(it.drained_ns()))).slack(SLICE_NS),
     figure("undrained", "undrained", own(Count, "1 if the backlog of the overload remained until the measurement ended, otherwise 0"), Detail, Overload(|_, _, it| it.until_ns.map(|_| it.recovered_ns.is_none().into()))),
     figure("overload failed", "overload_failed", own(Count, "operations without a result in the measurement of the overload"), Detail, Overload(|_, row, _| Some(row.failed() as f64))),
     // Sites.
@@ -208,6 +208,23 @@ pub(super) static LIST: &[Definition] = &[
     // Pauses of the host machines.
     figure("paused", "paused_share", PAUSED, Context, Real(|it| it.pauses.paused_share)).form(percent::<1>).compared_if(|_| false).on(&[Main]).if_any(has_paused_quantile),
     figure("longest pause", "longest_pause_ns", LONGEST_PAUSE, Context, Whole(|it| it.pauses.longest_pause_ns)).compared_if(|_| false).on(&[Main]).if_any(has_paused_quantile),
+    // Bursts, sizes and batches.
+    figure("burst p99 after", "burst_p99_after_ns", P99_AFTER, Detail, Fault(FaultEffect::is_overload, |it, _| real(it.p99_after_ns))).slack(PAUSE_NS).quantile(990).on(&[Faults]),
+    figure("burst drained", "burst_drained_ns", DRAINED, Detail, Fault(FaultEffect::is_overload, |it, _| real(it.drained_ns()))).slack(SLICE_NS).on(&[Faults]),
+    figure("size p50", "size_p50_ns", SIZE_P50, Detail, Size(|it| it.response_ns.p50)).quantile(500),
+    figure("size p99", "size_p99_ns", SIZE_P99, Detail, Size(|it| it.response_ns.p99)).quantile(990),
+    figure("ops/entry", "ops_per_entry", PER_ENTRY, Context, Real(|it| it.activity.map(|it| it.commands as f64 / it.entries as f64))).better(Neither).on(&[Main]).if_any(Cell::limits_batches),
+    // Profiles.
+    of_component("CPU kernel", "cpu_kernel_us_per_op", |it| it.sampled_us(None, Component::Kernel)),
+    of_component("CPU transport", "cpu_transport_us_per_op", |it| it.sampled_us(None, Component::Transport)),
+    of_component("CPU hashes", "cpu_hashes_us_per_op", |it| it.sampled_us(None, Component::Hashes)),
+    of_component("CPU signatures", "cpu_signatures_us_per_op", |it| it.sampled_us(None, Component::Signatures)),
+    of_component("CPU journal", "cpu_journal_us_per_op", |it| it.sampled_us(None, Component::Journal)),
+    of_component("CPU protocol", "cpu_protocol_us_per_op", |it| it.sampled_us(None, Component::Protocol)),
+    of_component("CPU machine", "cpu_machine_us_per_op", |it| it.sampled_us(None, Component::Machine)),
+    of_component("CPU copies", "cpu_copies_us_per_op", |it| it.sampled_us(None, Component::Copies)),
+    of_component("CPU generator", "cpu_generator_us_per_op", |it| it.sampled_us(None, Component::Generator)),
+    of_component("CPU rest", "cpu_rest_us_per_op", |it| it.sampled_us(None, Component::Rest)),
 ];
 
 /// The metric of a figure that no file stores.
@@ -239,8 +256,13 @@ fn has_paused_quantile(cell: &Cell) -> bool {
     quantiles.any(|(per_mille, ns)| ns.is_some_and(|ns| has_set(cell.pauses.added_ns(per_mille), ns as f64)))
 }
 
-fn changes_voters(cell: &Cell) -> bool {
-    cell.faults.iter().any(FaultEffect::is_change)
+/// After a change of the voters or an overload, the p99 says more than the outage.
+fn has_p99_of_faults(cell: &Cell) -> bool {
+    cell.faults.iter().any(|it| it.is_change() || it.is_overload())
+}
+
+const fn of_component(name: &'static str, id: &'static str, read: fn(&Cell) -> Option<f64>) -> Definition {
+    figure(name, id, own(Microseconds, "CPU time per operation in this component, by the samples of a profiled row"), Context, Real(read))
 }
 
 fn is_eventual(cell: &Cell) -> bool {

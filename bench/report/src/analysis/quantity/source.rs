@@ -5,6 +5,7 @@ use std::fmt;
 use crate::analysis::capacity::Search;
 use crate::format::{
     by_site::{AtSite, SiteLoss},
+    by_size::AtSize,
     latencies::Times,
     prediction::ReplicaUse,
 };
@@ -29,6 +30,7 @@ pub(super) enum Source {
     /// The faults that must have the figure, and that of one.
     Fault(fn(&FaultEffect) -> bool, fn(&FaultEffect, &Cell) -> Option<f64>),
     Site(fn(&AtSite) -> Option<u64>),
+    Size(fn(&AtSize) -> Option<u64>),
     Loss(fn(&SiteLoss) -> Option<u64>),
     Replica(fn(&ReplicaUse) -> f64),
     /// From the name of a counter and its count.
@@ -43,6 +45,8 @@ pub(crate) enum Part {
     /// A site of clients, and the place of the loss of another site.
     Loss(String, usize),
     Replica(usize),
+    /// A part of a mix of values, by its largest size.
+    Size(u64),
     Counter(String),
 }
 
@@ -69,6 +73,9 @@ impl Source {
             Self::Site(read) => {
                 cell.by_site.iter().map(|it| (Part::Site(it.site.clone()), real(read(it)))).collect()
             }
+            Self::Size(read) => {
+                cell.by_size.iter().map(|it| (Part::Size(it.largest_bytes.into()), real(read(it)))).collect()
+            }
             Self::Loss(read) => Vec::from_iter(cell.by_site.iter().flat_map(|site| {
                 let survived = site.losses.iter().enumerate().filter(|(_, it)| !it.is_lost);
                 survived.map(move |(at, it)| (Part::Loss(site.site.clone(), at), real(read(it))))
@@ -91,6 +98,7 @@ impl Source {
             _ if text.is_empty() => None,
             Self::Fault(..) => place(text).map(Part::Fault),
             Self::Site(_) => Some(Part::Site(text.to_owned())),
+            Self::Size(_) => qlab_input::size(text).ok().map(Part::Size),
             Self::Loss(_) => {
                 let (site, number) = text.rsplit_once('.').unwrap_or((text, "1"));
                 Some(Part::Loss(site.to_owned(), place(number)?))
@@ -129,6 +137,7 @@ impl fmt::Display for Part {
             Self::Fault(at) => write!(f, ".{}", at + 1),
             Self::Site(name) | Self::Counter(name) | Self::Loss(name, 0) => write!(f, ".{name}"),
             Self::Loss(site, at) => write!(f, ".{site}.{}", at + 1),
+            Self::Size(bytes) => write!(f, ".{bytes}"),
             Self::Replica(id) => write!(f, ".{id}"),
         }
     }

@@ -14,14 +14,14 @@ use serde::Serialize;
 
 use super::{
     BEGUN_FILE, CELLS_FILE, COURSES_FILE, FAULTS_FILE, HLOG_FILE, MANIFEST_FILE, MEMORY_FILE, PAGE_FILE,
-    PARTIAL_SUFFIX, PLAN_FILE, RunError, SAMPLES_FILE, SLICES_FILE, TURNS_FILE, at, columns, csv_error,
-    file_name, files_of, hash_file, hlog, json_error, sync_parent,
+    PARTIAL_SUFFIX, PLAN_FILE, RunError, SAMPLES_FILE, SLICES_FILE, STACKS_FILE, TURNS_FILE, at, columns,
+    csv_error, file_name, files_of, hash_file, hlog, json_error, sync_parent,
 };
 use crate::format::{
     columns::CellsWriter,
     course::Course,
     fault_effect::Outage,
-    faults::FaultRow,
+    faults::{FaultRow, LastColumns},
     hlog::HlogWriter,
     manifest::{Summary, to_sorted_json},
     memory::MemoryReading,
@@ -142,8 +142,15 @@ impl RunWriter {
         self.cells.write(cell).map_err(columns(&self.partial))?;
         latencies.iter().try_for_each(|record| self.hlog.write(record)).map_err(hlog(&self.partial))?;
         // The columns of a prediction are older than those of an outage, and keep their places.
-        let faults = FaultRow::of(cell).into_iter().zip(cell.faults.iter().map(Outage::of));
-        let lines = faults.map(|(row, outage)| (row, self.label.as_slice(), outage));
+        let faults = FaultRow::of(cell).into_iter().zip(&cell.faults);
+        let lines = faults.map(|(row, effect)| {
+            (
+                row,
+                self.label.as_slice(),
+                Outage::of(effect),
+                LastColumns { p99_after_ns: effect.p99_after_ns },
+            )
+        });
         append_rows(&self.partial.join(FAULTS_FILE), lines)?;
         self.rows.push(cell.clone());
         Ok(())
@@ -168,6 +175,11 @@ impl RunWriter {
     /// Appends a reading of the replicas' memory.
     pub fn append_memory(&mut self, reading: &MemoryReading) -> Result<(), RunError> {
         append_line(&self.partial.join(MEMORY_FILE), reading)
+    }
+
+    /// Appends the folded stacks of a measurement, if it has any.
+    pub fn append_stacks(&mut self, lines: &str) -> Result<(), RunError> {
+        if lines.is_empty() { Ok(()) } else { append(&self.partial.join(STACKS_FILE), lines) }
     }
 
     /// Records the next measurement, in the order of execution.
@@ -229,9 +241,12 @@ fn write_json(path: &Path, manifest: &impl Serialize) -> Result<(), RunError> {
 
 /// Appends a line of JSON to a file, which the first line creates.
 fn append_line(path: &Path, value: &impl Serialize) -> Result<(), RunError> {
-    let line = serde_json::to_string(value).map_err(json_error(path))? + "\n";
+    append(path, &(serde_json::to_string(value).map_err(json_error(path))? + "\n"))
+}
+
+fn append(path: &Path, text: &str) -> Result<(), RunError> {
     let file = File::options().append(true).create(true).open(path);
-    file.and_then(|mut file| file.write_all(line.as_bytes())).map_err(at(path))
+    file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(at(path))
 }
 
 /// Appends rows to a file, which the first row creates.

@@ -98,7 +98,9 @@ fn of_service(
         .column(VISIBLE_BRIEF, |(_, it)| figure(it.timed().filter(|it| it.is_eventual()), VISIBLE))
         .if_known()
         .column(HAND_OFF_P50, |(_, it)| figure(it.lines().next(), HAND_OFF_P50))
-        .if_known();
+        .if_known()
+        .column(PER_ENTRY, |(_, it)| figure(it.lines().next(), PER_ENTRY))
+        .only_if(view.cells().any(crate::Cell::limits_batches));
     for metric in COSTS {
         table = table.column(metric, |(_, it)| figure(it.lines().next(), metric)).if_known();
     }

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Place;
-use crate::analysis::{configurations::Configuration, doubt::Doubt};
+use crate::analysis::{configurations::Configuration, doubt::Doubt, rows::Row};
 use crate::format::{
     metrics::{CELL, LOAD, SETTING, SYSTEM},
     numbers::as_typed,
-    place::short_name,
+    place::{self, short_name},
 };
 use crate::tables::{builder::Table, layout::word};
 
@@ -63,6 +63,14 @@ pub(crate) fn of_configurations<'a, 'c>(all: &'a [Configuration<'c>]) -> Vec<(Na
         Name::new(&it.first.system, it.doubt(), &it.place, it.load.as_deref().unwrap_or_default())
     };
     without_shared(all.iter().map(|it| (name(it), it)).collect())
+}
+
+/// These rows with their names.
+pub(crate) fn of_rows<'a, 'r>(rows: impl Iterator<Item = &'a Row<'r>>) -> Vec<(Name, &'a Row<'r>)> {
+    let name = |it: &Row<'_>| {
+        Name::new(&it.first.system, it.doubt(), &it.first.place.without(place::LOAD), &it.first.load)
+    };
+    without_shared(rows.map(|it| (name(it), it)).collect())
 }
 
 /// Empties the parts that all rows share, except the system.

@@ -38,6 +38,8 @@ impl Network {
         self.incoming.push_back(incoming);
     }
 
+    // A connection takes 19 KiB of stack. In the frame of `receive`, that would hide its callers from a profiler.
+    #[inline(never)]
     pub(super) fn accept(&mut self, incoming: Incoming, now: Instant) {
         let Some(crypto) = self.accepts.clone() else { return self.quic.ignore(incoming) };
         let remote = incoming.remote_address();

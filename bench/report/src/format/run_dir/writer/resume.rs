@@ -17,8 +17,8 @@ use crate::format::network::{Hardware, Network};
 use crate::format::origin::Origin;
 use crate::format::run_dir::{
     BEGUN_FILE, CELLS_FILE, COURSES_FILE, FAULTS_FILE, HLOG_FILE, MANIFEST_FILE, MEMORY_FILE, PAGE_FILE,
-    PARTIAL_SUFFIX, PLAN_FILE, RunError, SAMPLES_FILE, SLICES_FILE, TURNS_FILE, at, changed_files,
-    compressed, is_partial, json_error, read_json,
+    PARTIAL_SUFFIX, PLAN_FILE, RunError, SAMPLES_FILE, SLICES_FILE, STACKS_FILE, TURNS_FILE, at,
+    changed_files, compressed, is_partial, json_error, read_json,
 };
 
 use crate::{Manifest, Run, Status};
@@ -27,8 +27,17 @@ pub(super) const RESUME_FILE: &str = "resume.json";
 /// The next such file while it is written. Readers of a run skip hidden files.
 const NEXT_FILE: &str = ".resume.json";
 /// The files to which measurements append.
-const GROWING: [&str; 8] =
-    [CELLS_FILE, HLOG_FILE, SLICES_FILE, TURNS_FILE, FAULTS_FILE, COURSES_FILE, SAMPLES_FILE, MEMORY_FILE];
+const GROWING: [&str; 9] = [
+    CELLS_FILE,
+    HLOG_FILE,
+    SLICES_FILE,
+    TURNS_FILE,
+    FAULTS_FILE,
+    COURSES_FILE,
+    SAMPLES_FILE,
+    MEMORY_FILE,
+    STACKS_FILE,
+];
 
 /// What a run had at some moment.
 #[derive(Debug, Serialize, Deserialize)]
