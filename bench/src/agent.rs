@@ -45,7 +45,7 @@ use serde::{Deserialize, Serialize};
 
 use self::barrier::{Coordinator, Endpoint, Ticket};
 use self::generator::booking::Booking;
-use self::generator::{Load, LoadFailure};
+use self::generator::{Load, LoadFailure, LoadStacks};
 use self::paths::{Destination, Path};
 use self::processes::Counters;
 use self::steward::Call;
@@ -316,7 +316,7 @@ pub enum Report {
     /// Answers [`Profiling::Report`].
     Stacks(Vec<(ProcessName, Vec<Stack>)>),
     /// The profile of a load that has ended.
-    LoadStacks(Vec<Stack>),
+    LoadStacks(LoadStacks),
     /// Answers [`Order::ProbeSteal`].
     Stolen(f64),
     /// Answers [`Order::Turn`].

@@ -262,8 +262,11 @@ fn carry_out(
     let statuses =
         needs_leaders.then(|| cluster.statuses()).filter(|it| it.is_ok() || !is_violated).transpose()?;
     let leaders = nemesis::leaders(&statuses.unwrap_or_default(), cluster.replicas());
-    let of_replicas = profile::step(trial, &mut *cluster, Profiling::Report)
-        .or_else(|it| is_violated.then(Vec::new).ok_or(it))?;
+    let profile = profile::step(trial, &mut *cluster, Profiling::Report)
+        .and_then(|of_replicas| {
+            Ok(Profile::of(stacks.map_err(anyhow::Error::msg)?, of_replicas, &window.used))
+        })
+        .or_else(|error| is_violated.then(Profile::default).ok_or(error))?;
     let claims = cluster.claims();
     let not_removed = cluster.stop().err().map(|error| format!("{error:#}"));
     let has_left_keys = not_removed.is_some() && point.running.is_some();
@@ -279,7 +282,7 @@ fn carry_out(
     remarks.extend((!judgement.explanation.is_empty()).then(|| judgement.explanation.clone()));
     let parts = window.turns.as_ref().map_or(vec![outcome.recorder.window()], |turns| turns.spans.clone());
     let measured = Measurement {
-        profile: Profile::of(stacks, of_replicas, &window.used),
+        profile,
         pauses: conditions.pauses.figures(&parts, &outcome, point.objective),
         explained: traces.map(|traces| explain(trial, &outcome, traces, &conditions, &strikes)),
         outcome,

@@ -401,7 +401,7 @@ pub(crate) mod tests {
             error,
             "unknown plan \"flor\"; choose one of comparison, quick, floor, single, layers, overview, \
              headline, workloads, headline-capacity, headline-faults, fault-grid, headline-machines, long-windows, processors, endurance, scaling, groups, connections, regions, \
-             conflicts, lost-region, congestion, slowdown, pipelining, ablation, ablation-capacity, \
+             conflicts, lost-region, congestion, slowdown, batching, pipelining, ablation, ablation-capacity, \
              quorum, wan, locks, faults, quorum-faults, outages, partitions, membership, random-faults, byzantine, \
              bft, bft-regions, bft-small, \
              products, products-tuned, products-faults, products-control, gossip, gossip-interval, crdts, gossip-quick, gossip-worlds, clock, \

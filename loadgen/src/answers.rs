@@ -1,4 +1,4 @@
-//! Times of answers, to the millisecond, to find the longest time without one.
+//! Times of answers, to the millisecond, to find the longest time without one, and the end of a backlog.
 
 use std::ops::Range;
 
@@ -8,7 +8,7 @@ use crate::window::Window;
 
 /// Length of a tick in windows of up to an hour.
 const TICK_NS: u64 = 1_000_000;
-/// Ticks of one window, at most; longer windows have longer ticks. A tick takes 12 bytes.
+/// Ticks of one window, at most; longer windows have longer ticks. A tick takes 16 bytes.
 const TICKS_MAX: u64 = 3_600_000;
 
 /// Times of the answers in one window.
@@ -25,6 +25,8 @@ struct Tick {
     count: u32,
     first_ns: u32,
     last_ns: u32,
+    /// The operations of the window that became due in it, less those that ended in it.
+    growth: i32,
 }
 
 impl Answers {
@@ -68,15 +70,37 @@ impl Answers {
         tick.count += 1;
     }
 
+    /// Records an operation that was due at a time in the window, and that ended at `until_ns`, with an answer or without.
+    pub(crate) fn note_wait(&mut self, due_ns: u64, until_ns: u64) {
+        for (at_ns, growth) in [(due_ns, 1), (until_ns, -1)] {
+            let place = self.place(at_ns);
+            if let Some(tick) = self.ticks.get_mut(place) {
+                tick.growth += growth;
+            }
+        }
+    }
+
+    /// The end of each tick, with the operations of the window that are due by then and have not ended.
+    #[must_use]
+    pub fn backlogs(&self) -> Vec<(u64, i32)> {
+        let (mut backlogs, mut end_ns, mut backlog) = (Vec::new(), self.start_ns, 0);
+        for tick in &self.ticks {
+            (end_ns, backlog) = (end_ns + self.tick_ns, backlog + tick.growth);
+            backlogs.push((end_ns, backlog));
+        }
+        backlogs
+    }
+
     /// Adds the answers that another worker received in the same window.
     pub fn merge(&mut self, other: &Self) {
-        for (mine, theirs) in self.ticks.iter_mut().zip(&other.ticks).filter(|(_, theirs)| theirs.count > 0) {
-            let first_ns = if mine.count == 0 { theirs.first_ns } else { mine.first_ns.min(theirs.first_ns) };
-            *mine = Tick {
-                count: mine.count + theirs.count,
-                first_ns,
-                last_ns: mine.last_ns.max(theirs.last_ns),
-            };
+        for (mine, theirs) in self.ticks.iter_mut().zip(&other.ticks) {
+            mine.growth += theirs.growth;
+            if theirs.count > 0 {
+                mine.first_ns =
+                    if mine.count == 0 { theirs.first_ns } else { mine.first_ns.min(theirs.first_ns) };
+                mine.last_ns = mine.last_ns.max(theirs.last_ns);
+                mine.count += theirs.count;
+            }
         }
     }
 

@@ -125,6 +125,7 @@ impl Recorder {
             record.errors += 1;
             record.lag.saturating_record(times.sent_ns.saturating_sub(times.intended_ns));
             self.offered(times.intended_ns);
+            self.answers.note_wait(times.intended_ns, times.completed_ns);
             self.abandoned(times.completed_ns);
         }
     }
@@ -319,6 +320,7 @@ impl Recorder {
     fn responded(&mut self, class: Class, intended_ns: u64, until_ns: u64) {
         let response_ns = until_ns.saturating_sub(intended_ns);
         self.classes[class as usize].response.saturating_record(response_ns);
+        self.answers.note_wait(intended_ns, until_ns);
         let slice = self.slice_at(intended_ns);
         slice.offered += 1;
         slice.response.saturating_record(response_ns);

@@ -138,7 +138,7 @@ struct Current {
 }
 
 impl Contexts {
-    /// Records the result of a read. Returns the highest id among its values, if there are any; `None` if `bytes` cannot be
+    /// Records the result of a read. Returns the highest id among its values of the largest part of a mix, if there are any; `None` if `bytes` cannot be
     /// parsed.
     pub(crate) fn found(
         &mut self,
@@ -159,7 +159,7 @@ impl Contexts {
             cover(&mut known.current, id, now_ns);
             known.confirm(self.namings.remove(&id), &mut self.sightings.replacements);
         }
-        Some(ids.iter().copied().max())
+        Some(ids.iter().copied().max_by_key(|id| (*id == FOREIGN, written.sizes().part_of(*id), *id)))
     }
 
     /// Appends the payload of a put to `bytes`: the context of the key, and the value unless it deletes.

@@ -19,11 +19,16 @@ pub const PARTS_MAX: usize = 8;
 /// The share of all values.
 pub const ALL_PPM: u32 = 1_000_000;
 
+/// 0.618…, in units of 2⁻⁶⁴.
+const GOLDEN_FRACTION: u64 = 0x9E37_79B9_7F4A_7C15;
+
 /// Sizes of values. Written as `256` (bytes), `64-1024` (uniform, both ends included) or `200:99%+50000` (a mix).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValueSizes {
     /// From the smallest values to the largest.
     parts: Vec<Part>,
+    /// The ids up to this one are those of the first value of each key.
+    keys: u32,
 }
 
 /// Some of the values.
@@ -83,7 +88,14 @@ impl ValueSizes {
         if all_ppm != u64::from(ALL_PPM) || parts.iter().any(|part| part.ppm == 0) {
             return Err(ValueSizesError::Shares);
         }
-        Ok(Self { parts })
+        Ok(Self { parts, keys: 0 })
+    }
+
+    /// For a load on so many keys. Their first values then have the shares almost exactly: drawn at random, a few keys could
+    /// lack a rare size, and a load of reads would never meet it.
+    #[must_use]
+    pub(crate) fn for_keys(self, keys: u32) -> Self {
+        Self { keys, ..self }
     }
 
     /// From the smallest values to the largest.
@@ -127,8 +139,10 @@ impl ValueSizes {
         if !self.is_mix() {
             return 0;
         }
-        // The first hash chooses the size within the part, and the filler.
-        let mut ppm = (mixed(mixed(id)) % u64::from(ALL_PPM)) as u32;
+        // Multiples of the golden ratio are spread evenly. A single hash chooses the size within the part, and the filler.
+        let fraction =
+            if id <= self.keys.into() { id.wrapping_mul(GOLDEN_FRACTION) } else { mixed(mixed(id)) };
+        let mut ppm = (((fraction >> 32) * u64::from(ALL_PPM)) >> 32) as u32;
         let mut place = 0;
         while ppm >= self.parts[place].ppm {
             ppm -= self.parts[place].ppm;
@@ -190,6 +204,15 @@ mod tests {
         }
         for (count, expected) in counts.into_iter().zip([90_000, 9_000, 1_000]) {
             assert!(count.abs_diff(expected) < 4 * expected.isqrt(), "{counts:?}");
+        }
+    }
+
+    #[test]
+    fn even_few_keys_begin_with_the_shares_of_the_mix() {
+        for keys in [100, 200, 1_000, 10_000] {
+            let sizes = mix([(200..=200, 99), (50_000..=50_000, 1)]).unwrap().for_keys(keys);
+            let large: usize = (1..=keys.into()).map(|id| sizes.part_of(id)).sum();
+            assert!(large > 0 && large.abs_diff(keys as usize / 100) <= 2, "{large} of {keys}");
         }
     }
 

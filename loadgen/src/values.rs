@@ -31,6 +31,10 @@ impl Values {
         Self { sizes, filler }
     }
 
+    pub(crate) const fn sizes(&self) -> &ValueSizes {
+        &self.sizes
+    }
+
     /// Bytes of the value with this id.
     #[must_use]
     pub fn len(&self, id: u64) -> usize {

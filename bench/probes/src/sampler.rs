@@ -62,9 +62,9 @@ impl Sampler {
         Self::start("cpu-clock", ["--pid", &list], PERIOD_MIN.max(window * busy as u32 / SAMPLES_MAX))
     }
 
-    /// The same for the calling thread.
-    pub fn of_this_thread(window: Duration) -> anyhow::Result<Self> {
-        Self::start("cpu-clock", ["--tid", &this_thread()], PERIOD_MIN.max(window / SAMPLES_MAX))
+    /// The same for the calling thread, which is one of so many that have a sampler each.
+    pub fn of_this_thread(window: Duration, threads: u32) -> anyhow::Result<Self> {
+        Self::start("cpu-clock", ["--tid", &this_thread()], PERIOD_MIN.max(window * threads / SAMPLES_MAX))
     }
 
     fn start(event: &str, target: [&str; 2], period: Duration) -> anyhow::Result<Self> {

@@ -49,6 +49,9 @@ const WITHHELD_VALUE_BYTES_MAX: u32 = 1000;
 type Observe<'a> = &'a mut dyn FnMut(Moment, u64);
 type Stop<'a> = Pin<&'a mut dyn Future<Output = ()>>;
 
+/// The profile of a load, or why it has failed. The history still counts then.
+pub type LoadStacks = Result<Vec<Stack>, String>;
+
 /// The work of one load generator.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Load {
@@ -178,11 +181,11 @@ impl Load {
         turns: Turns,
         observe: Observe<'_>,
         stop: Stop<'_>,
-    ) -> anyhow::Result<(Outcome, Vec<Stack>)> {
+    ) -> anyhow::Result<(Outcome, LoadStacks)> {
         if !self.is_profiled {
-            return Ok((self.offer_to_target(turns, observe, stop)?, Vec::new()));
+            return Ok((self.offer_to_target(turns, observe, stop)?, Ok(Vec::new())));
         }
-        let mut sampler = Sampler::of_this_thread(self.spec.measure)?;
+        let mut sampler = Sampler::of_this_thread(self.spec.measure, self.spec.share.of)?;
         let observe = &mut |moment, now_ns| {
             match moment {
                 Moment::MeasureStart => sampler.begin(),
@@ -192,7 +195,8 @@ impl Load {
             observe(moment, now_ns);
         };
         let outcome = self.offer_to_target(turns, observe, stop)?;
-        Ok((outcome, sampler.stacks()?.into_values().flatten().collect()))
+        let stacks = sampler.stacks().map(|it| it.into_values().flatten().collect());
+        Ok((outcome, stacks.map_err(|error| format!("{error:#}"))))
     }
 
     fn offer_to_target(&self, turns: Turns, observe: Observe<'_>, stop: Stop<'_>) -> anyhow::Result<Outcome> {

@@ -27,9 +27,7 @@ const AFTERMATH_NS: u64 = 500_000_000;
 
 /// The shortest time without answers that is an outage.
 const OUTAGE_NS_MIN: u64 = 500_000_000;
-/// The precision of the times of answers.
-const ANSWER_TICK_NS: usize = 1_000_000;
-/// The same with a margin.
+/// The precision of the times of answers, with a margin.
 const EDGE_NS: u64 = 2_000_000;
 /// Answers that would have arrived in that time, at least: at a low rate, silence is no outage.
 const OUTAGE_ANSWERS_MIN: f64 = 20.0;
@@ -117,8 +115,6 @@ struct Trace<'a> {
     completed: Vec<u64>,
     /// Operations due in each slice.
     offered: Vec<u64>,
-    /// Operations that ended without a result in each slice.
-    abandoned: Vec<u64>,
     /// The slices themselves, for their response times.
     slices: &'a [Slice],
     answers: &'a Answers,
@@ -134,7 +130,6 @@ impl<'a> Trace<'a> {
             slice_ns: recorder.slice_ns(),
             completed: recorder.slices().iter().map(|slice| slice.completed).collect(),
             offered: recorder.slices().iter().map(|slice| slice.offered).collect(),
-            abandoned: recorder.slices().iter().map(|slice| slice.abandoned).collect(),
             slices: recorder.slices(),
             answers: recorder.answers(),
             silence: Box::new(|from_ns, to_ns| {
@@ -183,7 +178,7 @@ impl<'a> Trace<'a> {
         let span = span(strike, all, self.window);
         let shares = first_ns.and_then(|first_ns| Some(self.shares(first_ns, self.usual(first_ns)?)));
         let recovered_ns = span.and_then(|span| match strike.fault.kind {
-            Kind::Overload(_) => self.drained_ns(span, strike.until_ns?),
+            Kind::Overload(_) => self.drained_ns(first_ns?, span, strike.until_ns?),
             _ => self.recovered_ns(span, reach_ns(span, all), &self.states(first_ns?, shares.as_ref()?)),
         });
         let unavailable_ns = span
@@ -209,9 +204,7 @@ impl<'a> Trace<'a> {
                 .caught_up_ns
                 .zip(strike.restarted_ns.or(strike.at_ns))
                 .map(|(caught_up_ns, from_ns)| caught_up_ns.saturating_sub(from_ns)),
-            p99_before_ns: span
-                .and(first_ns)
-                .and_then(|first_ns| self.p99_ns((self.window.start_ns, first_ns))),
+            p99_before_ns: span.and(first_ns).and_then(|first_ns| self.p99_before_ns(first_ns)),
             // With the slice in which the fault ended.
             p99_meanwhile_ns: strike
                 .at_ns
@@ -227,6 +220,12 @@ impl<'a> Trace<'a> {
         }
     }
 
+    /// Without the operations that may still have been in progress when the first fault struck.
+    fn p99_before_ns(&self, first_ns: u64) -> Option<u64> {
+        let distance_ns = if let Loop::Open { round_trip_ns } = self.kind { 2 * round_trip_ns } else { 0 };
+        self.p99_ns((self.window.start_ns, first_ns.saturating_sub(self.slice_ns + distance_ns)))
+    }
+
     /// The 99th percentile of the response times of the operations that were due in the slices of a span; `None` if they are too few.
     fn p99_ns(&self, span: (u64, u64)) -> Option<u64> {
         let responses = self.slices.get(self.slices(span))?.iter().map(|slice| slice.response.clone());
@@ -234,34 +233,18 @@ impl<'a> Trace<'a> {
         is_known(all.len(), 990).then(|| all.value_at_quantile(0.99))
     }
 
-    /// Time from the start of an overload, which ended at `ended_ns`, until its backlog was again at most twice the largest one before;
-    /// `None` if that was not reached. 0 if it left none.
-    fn drained_ns(&self, span: (u64, u64), ended_ns: u64) -> Option<u64> {
-        let slices = self.slices(span);
-        let (mut backlogs, mut due) = (Vec::new(), 0);
-        for (slice, offered) in self.offered.iter().enumerate() {
-            due += offered.cast_signed() - (self.completed[slice] + self.abandoned[slice]).cast_signed();
-            backlogs.push(due);
-        }
-        let usual = 2 * backlogs[..slices.start].iter().max().copied().unwrap_or(0).max(0);
-        let arrivals = self.offered[..slices.start].iter().sum::<u64>() / slices.start.max(1) as u64;
-        // Arrivals are counted by slices, and answers by milliseconds. So a backlog within a slice follows from that at its end.
-        for slice in self.slices((ended_ns, span.1)) {
-            let end_ns = self.window.start_ns + (slice as u64 + 1) * self.slice_ns;
-            let mut within = (ended_ns.max(end_ns - self.slice_ns)..end_ns).step_by(ANSWER_TICK_NS);
-            let is_drained = |at_ns: &u64| {
-                let ended = self.answers.count(*at_ns, end_ns) + self.abandoned[slice];
-                let arrived = arrivals * (end_ns - at_ns) / self.slice_ns;
-                backlogs[slice] + ended.cast_signed() - arrived.cast_signed() <= usual
-            };
-            match within.find(is_drained) {
-                Some(at_ns) if at_ns == ended_ns => return Some(0),
-                Some(at_ns) => return Some(at_ns - span.0),
-                None if backlogs[slice] <= usual => return Some(end_ns - span.0),
-                None => {}
-            }
-        }
-        None
+    /// Time from the start of an overload, which ended at `ended_ns`, until the backlog was at most twice its p90 before the first fault;
+    /// `None` if that was not reached. 0 if the overload left no more.
+    fn drained_ns(&self, first_ns: u64, span: (u64, u64), ended_ns: u64) -> Option<u64> {
+        let backlogs = self.answers.backlogs();
+        let count_until = |until_ns| backlogs.partition_point(|(at_ns, _)| *at_ns <= until_ns);
+        let mut before =
+            Vec::from_iter(backlogs[..count_until(first_ns)].iter().map(|(_, backlog)| *backlog));
+        before.sort_unstable();
+        let usual = 2 * before.get(before.len() * 9 / 10).copied().unwrap_or(0);
+        let after = &backlogs[count_until(ended_ns.min(span.1)).checked_sub(1)?..count_until(span.1)];
+        let (at_ns, _) = after.iter().find(|(_, backlog)| *backlog <= usual)?;
+        Some(if *at_ns <= ended_ns { 0 } else { at_ns - span.0 })
     }
 
     /// Mean number of operations in a slice before the first fault; `None` if there were none.

@@ -21,7 +21,7 @@ const NEVER: Duration = Duration::from_secs(3600);
 pub fn expected_cost(point: &Point) -> Option<Cost> {
     let is_idle = point.load.rate_per_s().is_some_and(|rate_per_s| rate_per_s <= IDLE_PER_S_MAX);
     let is_durable = point.durability == Durability::Fdatasync;
-    if !(is_idle && is_durable && point.mix.read_fraction() == 0.0) {
+    if !(is_idle && is_durable && point.mix.read_fraction() + point.mix.modify_fraction() == 0.0) {
         return None;
     }
     (formulas(point, &[])?.cost)(point.system.about(), point.replicas)
@@ -45,7 +45,8 @@ fn formulas(point: &Point, known_options: &[&str]) -> Option<Formulas> {
 /// the operations, and if options of the protocol or faults may change the number of steps. Nor is there one
 /// for leaders at several places.
 pub fn expected_latency(point: &Point, leader: Option<usize>) -> Option<Duration> {
-    if point.mix.read_fraction() >= 0.5 || point.client_sites() > 1 || point.spreads_leaders() {
+    let others = point.mix.read_fraction() + point.mix.modify_fraction();
+    if others >= 0.5 || point.client_sites() > 1 || point.spreads_leaders() {
         return None;
     }
     (formulas(point, &[])?.latency)(point.system.about(), &point.placement.as_ref()?.places(), leader)
@@ -106,7 +107,7 @@ fn distance_ns(point: &Point, hardware: &Hardware, leader: Option<usize>) -> f64
             .unwrap_or_else(|| by(Formulas::MAJORITY));
         let [read_ns, write_ns] =
             [read.or(write), write].map(|time| time.unwrap_or_default().as_nanos() as f64);
-        write_ns + point.mix.read_fraction() * (read_ns - write_ns)
+        write_ns + point.mix.read_fraction() * (read_ns - write_ns) + point.mix.modify_fraction() * read_ns
     };
     sites.iter().map(at_site).sum::<f64>() / sites.len() as f64
 }

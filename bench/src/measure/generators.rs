@@ -19,7 +19,6 @@ use qlab_loadgen::recorder::Recorder;
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec, Turns};
 use qlab_loadgen::share::Share;
 use qlab_loadgen::window::Window;
-use qlab_probes::sampler::Stack;
 use qlab_report::Interference;
 use qlab_workloads::packed::Packed;
 use tokio::sync::watch;
@@ -27,7 +26,7 @@ use tokio::sync::watch;
 pub(super) use self::offering::Offering;
 pub(super) use self::remote::{Gathered, gather};
 use crate::agent::generator::loops::LoopId;
-use crate::agent::generator::{Load, Target};
+use crate::agent::generator::{Load, LoadStacks, Target};
 use crate::cluster::Cluster;
 use crate::common::clock::wait;
 use crate::common::interrupt::Interrupt;
@@ -72,12 +71,12 @@ pub struct Loaded {
     /// That of the window on the generators' host machines; none if that is this one.
     pub interference: Interference,
     /// Their profile; none unless the cell asks for one.
-    pub stacks: Vec<Stack>,
+    pub stacks: LoadStacks,
 }
 
 impl Loaded {
     /// Those of a generator on this host machine.
-    fn here(outcome: Outcome, stacks: Vec<Stack>) -> Self {
+    fn here(outcome: Outcome, stacks: LoadStacks) -> Self {
         Self {
             outcome,
             by_site: Vec::new(),
@@ -186,7 +185,7 @@ pub fn idle<C: Cluster + ?Sized>(
         watch(cluster, Some((moment, at_ns)))?;
     }
     let outcome = Outcome::empty(Recorder::new(window, window.len_ns()));
-    Ok(Loaded::here(outcome, Vec::new()))
+    Ok(Loaded::here(outcome, Ok(Vec::new())))
 }
 
 /// The results of all generators together, or the failure that has stopped them.
@@ -202,7 +201,7 @@ fn merge(results: Vec<anyhow::Result<Loaded>>, sites: usize) -> anyhow::Result<L
     let merged = loaded.into_iter().flatten().reduce(|mut all, next| {
         all.outcome.merge(next.outcome);
         all.packed.extend(next.packed);
-        all.stacks.extend(next.stacks);
+        all.stacks = all.stacks.and_then(|own| Ok([own, next.stacks?].concat()));
         all.interference = all.interference.and(next.interference);
         all
     });

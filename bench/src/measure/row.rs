@@ -46,6 +46,7 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         saturates: trial.saturates(),
         round_trip: point.round_trip(),
         has_small_buffers: trial.has_small_buffers(),
+        room: (point.window() * point.connections / point.generators).into(),
     });
     let has_outage = measured.strikes.is_empty() && point.is_service() && window.is_continuous();
     let mut counters = own_counters(point.system.counters(), &window.used);

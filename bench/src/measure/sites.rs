@@ -20,7 +20,8 @@ use crate::plan::{Kind, Placement, Point};
 pub(super) fn figures(point: &Point, measured: &Measurement) -> Vec<AtSite> {
     let per_request = measured.outcome.counters.operations_per_request();
     let of_site = |(site, (view, recorder)): (usize, (Placement, &Recorder))| {
-        let response = recorder.total().response;
+        let total = recorder.total();
+        let (failed, response) = (total.offered() - total.answered, total.response);
         let [read_ns, write_ns] = reads_and_writes(recorder, per_request);
         let [expected_read_ns, expected_write_ns] =
             expected_at(point, &view, leader(measured)).map(|time| time.map(nanoseconds));
@@ -32,6 +33,7 @@ pub(super) fn figures(point: &Point, measured: &Measurement) -> Vec<AtSite> {
             write_ns,
             expected_read_ns,
             expected_write_ns,
+            failed: Some(failed),
             losses: measured
                 .strikes
                 .iter()

@@ -72,6 +72,8 @@ pub struct Facts<'a> {
     pub(crate) round_trip: Duration,
     /// Whether a kernel grants smaller socket buffers than the transport asks for.
     pub(crate) has_small_buffers: bool,
+    /// The operations that the windows of a load generator hold.
+    pub(crate) room: u64,
     /// The longest time for which the load holds an arrival back on purpose.
     pub(crate) gather_ns: u64,
 }
@@ -226,7 +228,11 @@ impl Facts<'_> {
     fn is_late(&self) -> bool {
         let total = self.recorder().total();
         let added = self.measured.pauses.added_by_pauses_ns;
-        let (quantile, paused_ns) = if self.faults.is_empty() { (0.99, added.p99) } else { (0.5, added.p50) };
+        // Any other fault, and a burst that fills windows, hold requests back for reasons of the system.
+        let is_free = self.faults.iter().all(FaultEffect::is_overload)
+            && 2 * self.measured.outcome.counters.in_flight_max < self.room;
+        let (quantile, paused_ns) =
+            if self.faults.is_empty() || is_free { (0.99, added.p99) } else { (0.5, added.p50) };
         let explained_ns = self.gather_ns + paused_ns.unwrap_or(0);
         let [lag_ns, response_ns] = [&total.lag, &total.response]
             .map(|times| times.value_at_quantile(quantile).saturating_sub(explained_ns));
@@ -367,6 +373,7 @@ mod tests {
             saturates: false,
             round_trip: Duration::ZERO,
             has_small_buffers: false,
+            room: 0,
             gather_ns: 0,
         }
     }

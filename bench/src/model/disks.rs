@@ -101,10 +101,10 @@ mod tests {
     #[test]
     fn a_cluster_gives_each_replica_the_disk_of_its_machine_with_spread_and_bandwidth() {
         let cloud = disks("disk = 'cloud'").unwrap().remove(2);
-        let times_ms = [0.5, 0.99].map(|share| (cloud.sync.quantile_ns(share) as f64 / 1e6).round());
+        let percent_above = |ms: u64| cloud.sync.0.iter().filter(|ns| **ns > ms * 1_000_000).count();
         assert_eq!(
-            (times_ms, cloud.syncs_per_s, cloud.bytes_per_s),
-            ([1.0, 5.0], 3e3, 125.0 * 1024.0 * 1024.0)
+            ([1, 5].map(percent_above), cloud.syncs_per_s, cloud.bytes_per_s),
+            ([50, 1], 3e3, 125.0 * 1024.0 * 1024.0)
         );
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("c.toml");

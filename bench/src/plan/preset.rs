@@ -200,7 +200,7 @@ impl Point {
             _ if self.mix != *mix && !requests.is_some_and(Requests::has_reads) => {
                 format!("the workload {name} has its own share of reads: leave read_fraction out")
             }
-            _ if mix.modify_fraction() > 0.0 && !system.swaps() => {
+            _ if mix.modify_fraction() > 0.0 && self.cas_fraction.is_none() && !system.swaps() => {
                 format!(
                     "the workload {name} has read-modify-writes, but {system} has no compare-and-set: choose another of them"
                 )

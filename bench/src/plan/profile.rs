@@ -30,7 +30,7 @@ mod tests {
     fn a_row_without_components_or_cpu_time_is_refused() {
         for (cell, reason) in [
             ("system = 'etcd'", "etcd does not have the components"),
-            ("load = 'capacity'", "choose one"),
+            ("load = 'capacity:p99=5ms'", "choose one"),
             ("faults = 'kill-leader@1s'", "if a replica is killed"),
         ] {
             let error = error(&format!("profile = true\n{cell}"));

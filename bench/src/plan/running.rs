@@ -30,6 +30,7 @@ pub struct RunningArgs {
     #[arg(long, requires = "endpoints")]
     pub allow_eviction: bool,
     /// After a search for the capacity, also offer 1.5 times as much, as a cluster that qlab starts always gets.
+    /// A burst in a run is `--faults overload:3@2s/300ms`.
     #[arg(long, requires = "endpoints")]
     pub overload: bool,
 }

@@ -9,17 +9,18 @@ use super::Scalar;
 /// Range of a value's size in bytes; the smallest one holds a number that distinguishes writes.
 const VALUE_BYTES: (i64, i64) = (8, 128 << 10);
 
+const FORM: &str = "a mix is written as 200:99%+50kB: + joins the sizes, and one may take the rest";
+
 pub(super) fn value_sizes(value: &Scalar) -> Result<ValueSizes, String> {
     let text = value.to_string();
     let sizes = match is_mix(&text) {
-        true => ValueSizes::mix(parts(&text).map_err(|reason| {
-            format!("{reason}; a mix is written as 200:99%+50kB, where one size may take the rest")
-        })?),
+        true => ValueSizes::mix(parts(&text).map_err(|reason| format!("{reason}; {FORM}"))?),
         false => ValueSizes::uniform(bytes(&text)?),
     };
     sizes.map_err(|error| match error {
         ValueSizesError::Reversed => format!("{value} is no range: write the smaller size first"),
-        error => format!("{value}: {error}"),
+        ValueSizesError::Shares => format!("{value}: {error}; {FORM}"),
+        _ => format!("{value}: {error}"),
     })
 }
 

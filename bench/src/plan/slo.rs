@@ -179,8 +179,10 @@ fn latency_miss(objective: Objective, record: &ClassRecord, cell: &Cell) -> Opti
 
 /// What was measured instead; `None` if the row keeps the bound. If the samples are too few for a quantile, the longest one must keep it.
 fn figure_miss(quantity: &Quantity, cell: &Cell, term: &Term) -> Option<String> {
-    if quantity.failed_share_max().is_some_and(|most| cell.failed_share() > most) {
-        return cell.failures().map(|(failed, all)| unanswered(failed, all));
+    if let Some((most, (failed, all))) = quantity.failed_share_max().zip(quantity.failures(cell))
+        && failed as f64 / all as f64 > most
+    {
+        return Some(unanswered(failed, all));
     }
 
     match (quantity.of(cell), quantity.longest(cell)) {
@@ -230,6 +232,8 @@ impl FromStr for Term {
         let quantity = Quantity::named(match &name.trim().to_lowercase()[..] {
             "failed" if bound.ends_with('%') => "failed share",
             "visible" => "visible p99",
+            // As the short table heads it.
+            "p99-during" => "p99 meanwhile",
             _ => name.trim(),
         });
         let name = quantity.as_ref().map_or(name.trim().to_lowercase(), Quantity::typed);

@@ -49,7 +49,9 @@ impl Preview<'_> {
     /// The cells, the placement and the duration, for people.
     pub fn text(&self) -> String {
         let Plan { name, rounds, warmup, measure, confirm, turns, .. } = self.plan;
-        let turns = turns.map(|length| format!(" in turns of {length:?}")).unwrap_or_default();
+        let has_turns = self.plan.points.iter().any(|point| self.plan.turn_of(point).is_some());
+        let turns =
+            turns.filter(|_| has_turns).map(|length| format!(" in turns of {length:?}")).unwrap_or_default();
         let confirmed = confirm.map(|window| format!(", confirmed: {window:?}")).unwrap_or_default();
         let headings =
             ["cell", "system", "replicas", "durability", "load", "values", "reads", "keys", "other"];

@@ -223,6 +223,18 @@ impl Quantity {
         beyond.or(self.definition().is_latency.then_some(0.0))
     }
 
+    /// The failed operations that it may concern, and all operations. The effects of faults are those on the sites that remain.
+    pub fn failures(&self, round: &Cell) -> Option<(u64, u64)> {
+        let is_of_survivors = matches!(self.source(), Source::Fault(..) | Source::Loss(_));
+        let lost = round.by_site.iter().filter(|site| is_of_survivors && !site.remains());
+        let (failed, all) = round.failures()?;
+        let has_survivors = round.by_site.iter().any(|site| site.remains());
+        Some((
+            failed.saturating_sub(lost.filter(|_| has_survivors).filter_map(|site| site.failed).sum()),
+            all,
+        ))
+    }
+
     /// Whether it needs the name of a counter as its part.
     pub fn is_of_counters(&self) -> bool {
         matches!(self.source(), Source::Counter(_))
@@ -437,7 +449,7 @@ mod tests {
 
     #[test]
     fn every_measured_number_that_a_table_shows_of_a_row_is_listed() {
-        let parameters = "replicas value_bytes read_fraction keys connections";
+        let parameters = "replicas value_bytes read_fraction rmw_fraction keys connections";
         let of_several_rows = "rank ratio change noise";
         let of_campaigns = "simulations faults_effective simulated_hours operations_judged broken";
         let others = [parameters, of_several_rows, of_campaigns].join(" ");

@@ -23,6 +23,9 @@ pub struct AtSite {
     pub expected_read_ns: Option<u64>,
     /// The same of a write.
     pub expected_write_ns: Option<u64>,
+    /// The operations without a result; `None` before format 14.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed: Option<u64>,
     /// One for each fault `lose-site`.
     pub losses: Vec<SiteLoss>,
 }

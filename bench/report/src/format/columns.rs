@@ -278,6 +278,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::format::profile::{Component, OfRole, Role};
     use crate::testing::{any_cell, cell, own_figures, switch_names, tail};
     use crate::{
         Activity,
@@ -320,6 +321,8 @@ mod tests {
         cell.pauses.added_by_pauses_ns.p50 = Some(1);
         cell.busiest = crate::format::groups::Busiest { group: Some(0.5), ..Default::default() };
         cell.group_leaders = vec![Some(0), None];
+        cell.by_size = vec![Default::default()];
+        cell.profile = vec![OfRole { role: Role::Leader, us_per_op: [(Component::Kernel, 0.5)].into() }];
         let mut json = cell.to_json();
         for other in ["switches", "faults", "turns"] {
             json.as_object_mut().unwrap().remove(other);

@@ -44,7 +44,7 @@ pub struct FaultEffect {
     /// the replicas had executed the log of the others; `None` without a log, if all were killed, and if the window ended before.
     #[serde(default)]
     pub caught_up_ns: Option<u64>,
-    /// The 99th percentile of the response times before the first fault.
+    /// The 99th percentile of the response times before the first fault, without the last slice and two round trips.
     #[serde(default)]
     pub p99_before_ns: Option<u64>,
     /// The same for the operations that were due in the slices from `at_ns` to `until_ns`.

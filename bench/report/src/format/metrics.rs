@@ -170,7 +170,7 @@ metrics! {
     CLUSTER = stored("cluster", Text, "the name of the described cluster");
     BOTTLENECK = stored("bottleneck", Text, "what limits a predicted row, or else its busiest resource; in files a JSON object with `resource`, `replica`, `share`, `is_saturated` and `sentence`").shown("bottleneck").json();
     USE = stored("use", Text, "a JSON array with an object for each replica: `leads`, and the shares `loop`, `journal`, `cores`, `disk`, `syncing` and `link`").json();
-    BY_SITE = stored("by_site", Text, "a JSON array with an object for each site of clients: `site`, `mean_ns`, the quantiles `response_ns`, `read_ns` and `write_ns`, `expected_read_ns`, `expected_write_ns`, and `losses` with `lost_site`, `is_lost`, `leader_site`, `unavailable_ns` and `after_ns`").json();
+    BY_SITE = stored("by_site", Text, "a JSON array with an object for each site of clients: `site`, `mean_ns`, the quantiles `response_ns`, `read_ns` and `write_ns`, `expected_read_ns`, `expected_write_ns`, `failed`, and `losses` with `lost_site`, `is_lost`, `leader_site`, `unavailable_ns` and `after_ns`").json();
     // Format 10.
     OUTSTANDING = stored("outstanding", Count, "the outstanding requests that the load `saturate` has found").shown("out-\nstanding");
     TURNS_KEPT = stored("turns_kept", Count, "turns from which the metrics of a row come; absent if its window was continuous").at(&["in_turns", "kept"]);
@@ -236,7 +236,7 @@ metrics! {
     FIRST_CAPACITY = derived("first_capacity", PerSecond, "the capacity that the first round found, on which the overload is based", "first capacity\n/s");
     OBSTACLE = derived("obstacle", Text, "why the next rate failed", "beyond it");
     OVERLOAD = derived("overload", Number, "the throughput under 1.5 times the first round's capacity, relative to that capacity", "over-\nload");
-    DRAINED = derived("drained", Nanoseconds, "from the end of an overload until the backlog was at most twice the largest one before", "drained\nafter");
+    DRAINED = derived("drained", Nanoseconds, "from the end of an overload until the backlog was at most twice its p90 before", "drained\nafter");
     // Faults.
     FAULT = derived("fault", Text, "kind of the fault", "fault");
     STRUCK_AT = derived("struck_at", Nanoseconds, "time of the fault in the window", "at");
@@ -296,7 +296,8 @@ metrics! {
     LOST_SITE = derived("lost_site", Text, "the site that a fault took", "lost\nsite");
     LEADER_AFTER = derived("leader_after", Text, "site of the leader at the end of the loss of a site", "leader\nafter");
     P50_AFTER = derived("p50_after", Nanoseconds, "median response time in the last third of the loss of a site", "p50\nafter");
-    P99_AFTER = derived("p99_after", Nanoseconds, "p99 of the response times in the last third of the loss of a site, or after an overload had drained", "p99\nafter");
+    P99_AFTER = derived("p99_after", Nanoseconds, "p99 of the response times in the last third of the loss of a site", "p99\nafter");
+    P99_DRAINED = derived("p99_drained", Nanoseconds, "the p99 of the operations that were due after an overload had drained", "p99\nafter it");
     BY_LEADER = derived("p50_by_leader", Text, "where the next leader is chance: the lowest and the highest p50 after the loss of a site that follow from the distances, over all replicas that may lead then", "by chance of\nthe leader");
     INTERPOLATED = derived("interpolated_capacity", PerSecond, "an estimate between the highest rate that passed and the lowest that failed, by the latency of the SLO or the throughput of the failed rate", "inter-\npolated\n/s");
     PER_ENTRY = derived("ops_per_entry", Number, "commands in a log entry or a block, on average: the batch size that was reached. Reads count only where they are ordered", "ops/\nentry");

@@ -75,10 +75,9 @@ pub struct OfRole {
 }
 
 impl Cell {
-    /// The sampled CPU time for each operation, of one role or of all; `None` if the row is not profiled.
+    /// The sampled CPU time for each operation, of one role or of all; `None` if the row has no samples of these.
     pub(crate) fn sampled_us(&self, role: Option<Role>, component: Component) -> Option<f64> {
         let own = self.profile.iter().filter(|it| role.is_none_or(|role| it.role == role));
-        let sum = own.filter_map(|it| it.us_per_op.get(&component)).fold(0.0, |sum, us| sum + us);
-        (!self.profile.is_empty()).then_some(sum)
+        own.map(|it| it.us_per_op.get(&component).copied().unwrap_or(0.0)).reduce(|sum, us| sum + us)
     }
 }

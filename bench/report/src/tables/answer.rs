@@ -138,7 +138,9 @@ fn of_bursts(view: &View<'_>) -> Option<String> {
         format!("{}{} for {}{kind}", nanoseconds(*ns), doubt.remark(), names[end])
     });
     let second = if bursts.len() > 1 { format!(" and {highest}") } else { String::new() };
-    Some(format!("During the burst, the p99 is {lowest}{second}"))
+    let is_single = bursts.len() > 1 && ends.iter().any(|(.., fault)| fault.line.repeats == 1);
+    let doubt = if is_single { ", in a single round, which ranks nothing" } else { "" };
+    Some(format!("During the burst, the p99 is {lowest}{second}{doubt}"))
 }
 
 /// Of the rows with clients at several sites, if they are all comparable.

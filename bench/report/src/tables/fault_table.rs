@@ -81,7 +81,7 @@ fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {
         ),
         (
             is_whole && any(FaultEffect::is_overload),
-            "drained after: from the end of an overload until its backlog was gone; p99 after: from then on",
+            "drained after: from the end of an overload until its backlog was gone; p99 after it: from then on",
         ),
         (
             any(FaultEffect::is_change),

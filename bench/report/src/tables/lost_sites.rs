@@ -68,6 +68,8 @@ pub(crate) fn worst(all: &[Sited<'_>]) -> Option<Layout> {
         .titled("longest\nsilence", |it| number(or_absent(it.silence_ns(), nanoseconds)))
         .column(WORST_SITE, |it| word(it.worst().site))
         .column(P50_AFTER, |it| it.worst().entry(&Quantity::of_metric(P50_AFTER)))
+        .column(P99_AFTER, |it| it.worst().entry(&Quantity::of_metric(P99_AFTER)))
+        .if_known()
         .column(BY_LEADER, |it| number(chance(&it.0).unwrap_or(ABSENT.to_owned())))
         .if_known();
     (!lines.is_empty())

@@ -62,8 +62,10 @@ pub(super) struct Budget {
     /// By member; `None` if it has no limit.
     pub(super) spaces: Vec<Option<Space>>,
     product: &'static Product,
-    /// The space of one write.
+    /// The space of one write among many.
     write_bytes: u64,
+    /// That of the largest value. All reads of a hot key may return it at once.
+    largest_bytes: u64,
     /// The space of all connections to a member.
     connections_bytes: u64,
 }
@@ -136,7 +138,9 @@ impl Budget {
         examination: &Examination,
     ) -> anyhow::Result<Self> {
         let (product, endpoints) = (examination.members.product, &examination.members.contact.endpoints);
-        let (point, write_bytes) = (trial.point, write_bytes(trial.point, running, product));
+        let (point, write_bytes) =
+            (trial.point, space_bytes(trial.point.values.budgeted(), running, product));
+        let largest_bytes = space_bytes(point.values.largest(), running, product);
         let sent_bytes = operations(trial).map(|operations| {
             let writes = f64::from(point.keys) + operations * (1.0 - point.mix.read_fraction());
             (writes * write_bytes as f64) as u64
@@ -146,7 +150,7 @@ impl Budget {
         // Each load generator has one connection to find the leader, and one to read its size.
         let connections = u64::from(point.connections + 2 * point.generators) + OWN_CONNECTIONS;
         let connections_bytes = connections * product.connection_bytes.unwrap_or(0);
-        let budget = Self { spaces, product, write_bytes, connections_bytes };
+        let budget = Self { spaces, product, write_bytes, largest_bytes, connections_bytes };
         budget.tightest().map_or(Ok(()), |space| budget.check(trial, space))?;
         Ok(budget)
     }
@@ -184,7 +188,7 @@ impl Budget {
             Load::Offered(Offered::Closed { outstanding }) => outstanding.into(),
             _ => 0,
         };
-        let few_bytes = (STEP_WRITES_FEW + outstanding) * STEPS_PER_ROOM * self.write_bytes;
+        let few_bytes = (STEP_WRITES_FEW + outstanding) * STEPS_PER_ROOM * self.largest_bytes;
         let is_tight = |space: &Space| {
             self.ceiling(space, trial.point).is_some()
                 && space.room() - self.needed_bytes(trial, space) < few_bytes
@@ -214,7 +218,7 @@ impl Budget {
             sweep_outstanding_max: SWEEP_OUTSTANDING.max(point.keys / SWEEP_ROUND_TRIPS).min(paced),
             sweep_gap: rate_per_s.map_or(Duration::ZERO, |per_s| Duration::from_secs_f64(1.0 / per_s)),
             ceilings: self.spaces.iter().map(|space| self.ceiling(space.as_ref()?, point)).collect(),
-            write_bytes: self.write_bytes,
+            write_bytes: self.largest_bytes,
         };
         let preload_writes = if self.product.keeps_history { point.keys.into() } else { 0 };
         Target::Running { contact: Box::new(contact.clone()), allowance, preload_writes }
@@ -273,14 +277,15 @@ fn operations(trial: &Trial<'_>) -> Option<f64> {
 pub(crate) fn note_writes(point: &Point, writes: u64) {
     let product = qlab_products::find_product(point.system.name()).filter(|product| product.keeps_history);
     if let Some((running, product)) = point.running.as_ref().zip(product) {
-        running
-            .ledger
-            .written_bytes
-            .fetch_add(writes.saturating_mul(write_bytes(point, running, product)), Ordering::Relaxed);
+        running.ledger.written_bytes.fetch_add(
+            writes.saturating_mul(space_bytes(point.values.budgeted(), running, product)),
+            Ordering::Relaxed,
+        );
     }
 }
 
-fn write_bytes(point: &Point, running: &Running, product: &Product) -> u64 {
+/// The space that a value of this size takes, with its key.
+fn space_bytes(value_bytes: u32, running: &Running, product: &Product) -> u64 {
     let key_bytes = running.contact.prefix.len() + NUMBER_BYTES_MAX + KEY_BYTES;
-    (product.stored_bytes)(key_bytes as u64 + u64::from(point.values.budgeted()))
+    (product.stored_bytes)(key_bytes as u64 + u64::from(value_bytes))
 }

@@ -34,13 +34,12 @@ fn window(completed: &[u64]) -> Window {
 impl Slices {
     fn trace(&self) -> Trace<'_> {
         let (window, completed) = (window(&self.completed), self.completed.clone());
-        let (offered, abandoned) = (vec![100; completed.len()], vec![0; completed.len()]);
+        let offered = vec![100; completed.len()];
         Trace {
             window,
             slice_ns: 100 * MS,
             completed,
             offered,
-            abandoned,
             slices: &[],
             kind: OPEN,
             answers: &self.answers,
@@ -189,36 +188,50 @@ fn a_missed_fault_has_no_effects() {
     assert_eq!(effects[1].recovered_ns, Some(MS));
 }
 
-#[test]
-fn an_overload_ends_when_its_backlog_is_answered() {
-    let drained = |completed: &[u64]| {
-        slices(completed).trace().drained_ns((START_NS + 200 * MS, u64::MAX), START_NS + 400 * MS)
-    };
-    assert_eq!(drained(&[100, 100, 100, 100, 100]), Some(0));
-    assert_eq!(drained(&[100, 100, 60, 80, 120, 130, 110, 100]), Some(500 * MS));
-    assert_eq!(drained(&[100, 100, 60, 80, 120]), None);
-    let disturbed_later = [100, 100, 60, 80, 160, 100, 40, 160];
-    assert_eq!(drained(&disturbed_later), Some(300 * MS));
+/// The milliseconds until each overload has drained, in a window of 2 s. A server answers 3,000 operations per second, of 1,000 at random times.
+fn drained_ms(faults: &str) -> Vec<Option<u64>> {
+    let mut strikes = Vec::from_iter(faults.split(',').map(|it| Strike::planned(it.parse().unwrap())));
+    let mut surges = Vec::new();
+    for strike in &mut strikes {
+        let Kind::Overload(factor) = strike.fault.kind else { panic!("{faults}") };
+        let [start_ns, length_ns] =
+            [strike.fault.start, strike.fault.duration].map(|it| it.as_nanos() as u64);
+        (strike.at_ns, strike.until_ns) = (Some(START_NS + start_ns), Some(START_NS + start_ns + length_ns));
+        surges.push(Surge { start_ns, length_ns, factor: factor.get() });
+    }
+    let (mut recorder, mut rng) = (Recorder::new(window(&[0; 20]), 100 * MS), Pcg64::seed_from_u64(1));
+    let (mut offset_ns, mut free_ns) = (0, 0);
+    for _ in 0..6_000 {
+        offset_ns += rng.random_range(0..2 * MS);
+        let intended_ns = START_NS + surges.iter().fold(offset_ns, |ns, surge| surge.due_ns(ns));
+        free_ns = free_ns.max(intended_ns) + MS / 3;
+        recorder.answered(
+            Class::Write,
+            Times { intended_ns, sent_ns: intended_ns, completed_ns: free_ns },
+            false,
+        );
+    }
+    let drained_ms = |it: FaultEffect| Some((it.at_ns? + it.recovered_ns?).saturating_sub(it.until_ns?) / MS);
+    effects(&strikes, &recorder, OPEN).into_iter().map(drained_ms).collect()
 }
 
 #[test]
-fn the_time_to_drain_a_burst_is_known_to_milliseconds() {
-    // One arrival in each millisecond, five in the burst, and a server that answers three.
-    for (burst_ms, draining_ms) in [(30, 30), (150, 150), (200, 200)] {
-        let (mut recorder, mut free_ns) = (Recorder::new(window(&[0; 10]), 100 * MS), 0);
-        let surge = Surge { start_ns: 200 * MS, length_ns: burst_ms * MS, factor: 5.0 };
-        for intended_ns in (0..2_000).map(|number| START_NS + surge.due_ns(number * MS)) {
-            free_ns = free_ns.max(intended_ns) + MS / 3;
-            recorder.answered(
-                Class::Write,
-                Times { intended_ns, sent_ns: intended_ns, completed_ns: free_ns },
-                false,
+fn an_overload_has_drained_when_its_backlog_is_answered() {
+    // Five times the rate leaves a backlog that takes as long as the burst.
+    for (faults, expected_ms) in [
+        ("overload:5@500ms/30ms", &[30][..]),
+        ("overload:5@500ms/250ms", &[250]),
+        ("overload:5@500ms/200ms,overload:5@1300ms/100ms", &[200, 100]),
+        ("overload:1.2@500ms/500ms,overload:1.3@1s/1s", &[0, 0]),
+    ] {
+        for (drained_ms, expected_ms) in drained_ms(faults).into_iter().zip(expected_ms) {
+            assert!(
+                drained_ms.unwrap().abs_diff(*expected_ms) <= expected_ms / 4,
+                "{faults}: {drained_ms:?}"
             );
         }
-        let (at_ns, until_ns) = (START_NS + 200 * MS, START_NS + (200 + burst_ms) * MS);
-        let drained_ns = Trace::of(&recorder, OPEN).drained_ns((at_ns, u64::MAX), until_ns).unwrap();
-        assert!(drained_ns.abs_diff((burst_ms + draining_ms) * MS) <= 2 * MS, "{burst_ms}: {drained_ns}");
     }
+    assert_eq!(drained_ms("overload:5@1500ms/400ms"), [None]);
 }
 
 #[test]
@@ -232,8 +245,12 @@ fn operations_that_were_given_up_leave_the_backlog() {
             _ => recorder.answered(Class::Write, times(intended_ns + 1), false),
         }
     }
-    let drained = Trace::of(&recorder, OPEN).drained_ns((START_NS + 200 * MS, u64::MAX), START_NS + 400 * MS);
-    assert_eq!(drained, Some(400 * MS));
+    let drained = Trace::of(&recorder, OPEN).drained_ns(
+        START_NS + 200 * MS,
+        (START_NS + 200 * MS, u64::MAX),
+        START_NS + 400 * MS,
+    );
+    assert_eq!(drained, Some(351 * MS));
 }
 
 #[test]

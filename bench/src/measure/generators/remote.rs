@@ -63,7 +63,7 @@ impl Remote {
         berth.carry_out(&Order::Load(Box::new(load)));
         let (mut has_begun, mut is_stopped) = (false, false);
         let (mut packed, mut interference) = (Packed::default(), Interference::default());
-        let (mut ended, mut unanswered, mut stacks) = (None::<Outcome>, 0, Vec::new());
+        let (mut ended, mut unanswered, mut stacks) = (None::<Outcome>, 0, Ok(Vec::new()));
         let mut outcome = loop {
             if let Some(outcome) = ended.take_if(|_| unanswered == 0) {
                 break outcome;

@@ -50,7 +50,7 @@ fn errors_for_unknown_keys_name_the_line_and_the_valid_keys() {
     assert_eq!(
         error("replcas = 3"),
         "plans/x.toml:5: unknown key \"replcas\"; valid keys: name, system, program, replicas, tolerate, groups, durability, disk, workload, value_bytes, \
-         read_fraction, delete_fraction, keys, key_distribution, load, percent_of, percent_of_own, connections, client_timeout_ms, pack, gather_us, spin_us, datagram_bytes, congestion, generators, faults, expected, slo, machine, lease_ms, \
+         read_fraction, delete_fraction, cas_fraction, keys, key_distribution, load, percent_of, percent_of_own, connections, client_timeout_ms, pack, gather_us, spin_us, datagram_bytes, congestion, generators, faults, profile, expected, slo, machine, lease_ms, \
          holder_dies_every, acquire, sites, client_site, distances, leader_site, rounds_max, turn_length, warmup_length, measure_length, "
             .to_owned()
             + &System::names().join(", ")

@@ -261,6 +261,7 @@ impl FromStr for Kind {
             return named(text).ok_or_else(|| {
                 let problem = match example {
                     Some((example, _)) => format!("{name} needs its victims, as in {example}"),
+                    None if name == "burst" => return "a burst is written as overload:5@2s/200ms".to_owned(),
                     None => format!("unknown fault {name:?}"),
                 };
                 format!("{problem}; choose one of {}", Self::NAMES.map(|(name, _)| name).join(", "))
@@ -372,11 +373,11 @@ impl FromStr for Factor {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let thousandths = (qlab_input::number(text.trim().trim_end_matches(['x', '×']))? * 1e3).round();
-        let is_valid = (1_001.0..=1e9).contains(&thousandths);
-        is_valid
-            .then_some(Self(thousandths as u32))
-            .ok_or_else(|| format!("{text:?} is not a factor from 1.001 to a million, such as 5"))
+        let factor = qlab_input::number(text.trim().trim_end_matches(['x', '×'])).ok();
+        let thousandths = factor.map(|it| (it * 1e3).round()).filter(|it| (1_001.0..=1e9).contains(it));
+        thousandths.map(|it| Self(it as u32)).ok_or_else(|| {
+            format!("{text:?} is not a factor from 1.001 to a million, as in overload:5@2s/200ms")
+        })
     }
 }
 

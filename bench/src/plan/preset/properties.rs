@@ -155,7 +155,7 @@ impl<'a> Properties<'a> {
         let [smallest, largest] = [shortest, longest].map(|length| fields.saturating_mul(length));
         // A value must hold the number that makes it unique.
         ValueSizes::uniform(smallest.max(VALUE_BYTES_MIN.min(largest))..=largest)
-            .map_err(|error| format!("{}: fieldcount × fieldlength: {error}", self.file))
+            .map_err(|error| format!("{}: fieldcount × fieldlength is {largest}, but {error}", self.file))
     }
 }
 
@@ -205,7 +205,7 @@ mod tests {
             ("recordcount=0", "w:2: recordcount=0: write a whole number"),
             ("requestdistribution=sequential", "w:2: requestdistribution=sequential: not supported"),
             ("fieldlengthdistribution=zipfian", "choose constant or uniform"),
-            ("fieldlength=100000", "fieldcount × fieldlength: value size `1000000`"),
+            ("fieldlength=100000", "fieldcount × fieldlength is 1000000, but a value has 8 bytes"),
             ("workload=site.ycsb.workloads.TimeSeriesWorkload", "only CoreWorkload"),
         ] {
             let refusal = workload("w", &format!("updateproportion=0\n{line}")).unwrap_err();

@@ -181,3 +181,21 @@ fn a_wrong_objective_is_refused_with_examples() {
     }
     assert!("messages=30".parse::<Slo>().unwrap_err().contains("choose from messages/op,"));
 }
+
+#[test]
+fn the_failures_of_a_lost_site_do_not_count_against_the_others() {
+    use qlab_report::format::by_site::SiteLoss;
+
+    let site = |is_lost, failed| {
+        let after_ns = qlab_report::Quantiles { p99: Some(MS), ..Default::default() };
+        let losses = vec![SiteLoss { is_lost, after_ns, ..SiteLoss::default() }];
+        AtSite { site: format!("{is_lost}"), failed: Some(failed), losses, ..AtSite::default() }
+    };
+    let Slo(terms) = "p99-after=10ms".parse().unwrap();
+    let term @ Term::Most(quantity, _) = &terms[0] else { panic!("{terms:?}") };
+    let misses = |lost, remaining| {
+        let by_site = vec![site(true, lost), site(false, remaining)];
+        figure_miss(quantity, &Cell { unknown: lost + remaining, by_site, ..Cell::default() }, term).is_some()
+    };
+    assert_eq!([misses(4, 0), misses(4, 1)], [false, true]);
+}

@@ -209,7 +209,7 @@ pub(super) static LIST: &[Definition] = &[
     figure("paused", "paused_share", PAUSED, Context, Real(|it| it.pauses.paused_share)).form(percent::<1>).compared_if(|_| false).on(&[Main]).if_any(has_paused_quantile),
     figure("longest pause", "longest_pause_ns", LONGEST_PAUSE, Context, Whole(|it| it.pauses.longest_pause_ns)).compared_if(|_| false).on(&[Main]).if_any(has_paused_quantile),
     // Bursts, sizes and batches.
-    figure("burst p99 after", "burst_p99_after_ns", P99_AFTER, Detail, Fault(FaultEffect::is_overload, |it, _| real(it.p99_after_ns))).slack(PAUSE_NS).quantile(990).on(&[Faults]),
+    figure("burst p99 after", "burst_p99_after_ns", P99_DRAINED, Detail, Fault(FaultEffect::is_overload, |it, _| real(it.p99_after_ns))).slack(PAUSE_NS).quantile(990).on(&[Faults]),
     figure("burst drained", "burst_drained_ns", DRAINED, Detail, Fault(FaultEffect::is_overload, |it, _| real(it.drained_ns()))).slack(SLICE_NS).on(&[Faults]),
     figure("size p50", "size_p50_ns", SIZE_P50, Detail, Size(|it| it.response_ns.p50)).quantile(500),
     figure("size p99", "size_p99_ns", SIZE_P99, Detail, Size(|it| it.response_ns.p99)).quantile(990),

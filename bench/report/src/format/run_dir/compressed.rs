@@ -42,7 +42,7 @@ pub fn compress(run: &Run) -> Result<usize, RunError> {
 
 fn is_bulk(path: &Path) -> bool {
     let name = file_name(path);
-    (name == SLICES_FILE || [".hlog", ".jsonl", ".log"].iter().any(|end| name.ends_with(end)))
+    (name == SLICES_FILE || [".hlog", ".jsonl", ".log", ".folded"].iter().any(|end| name.ends_with(end)))
         && fs::symlink_metadata(path).is_ok_and(|file| file.is_file() && file.len() <= PLAIN_BYTES_MAX)
 }
 

@@ -26,7 +26,7 @@ use crate::tables::{
 /// The most important ones first.
 const COLUMNS: [Metric; 5] = [UNAVAILABLE, RECOVERED, DURING, CAUGHT_UP, P99_DURING];
 /// Those of overloads. A burst is no outage: it delays operations, and leaves a backlog.
-const OF_BURSTS: [Metric; 4] = [P99_BEFORE, P99_DURING, P99_AFTER, DRAINED];
+const OF_BURSTS: [Metric; 4] = [P99_BEFORE, P99_DURING, P99_DRAINED, DRAINED];
 /// So many of the former stay, however narrow the table is.
 const ESSENTIAL_COLUMNS: usize = 2;
 /// The parameter of a plan that holds the schedule.
@@ -57,7 +57,7 @@ pub(super) fn layout(view: &View<'_>, form: Form) -> Option<Layout> {
     let (columns, legend): (&[Metric], _) = if has_only_bursts {
         (
             &OF_BURSTS,
-            "drained after: from the end of the burst until its backlog was gone; p99 after: from then on",
+            "drained after: from the end of the burst until its backlog was gone; p99 after it: from then on",
         )
     } else {
         (

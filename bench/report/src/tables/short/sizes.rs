@@ -22,7 +22,7 @@ pub(super) fn layout(view: &View<'_>, width: u16) -> Option<Layout> {
                 table = table.titled(&heading, |(_, row)| bare(&figure, &row.cells));
             }
         }
-        table.layout("By the size of the value that was written or read, in the whole window.".to_owned())
+        table.layout("By the size of the value that was written or read, in the whole window. A p99 needs 1,000 operations.".to_owned())
     };
     let apart = Some(with(Names::Apart)).filter(|layout| fits(layout, width));
     (!rows.is_empty()).then(|| apart.unwrap_or_else(|| with(Names::Joined)))
