@@ -82,7 +82,7 @@ fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
         Verb::ByzantineReplica { config } => {
             replica(&config, |entry, config| (entry.serve_byzantine)(config))
         }
-        Verb::MaelstromFloor { workload } => child("maelstrom-floor", || {
+        Verb::MaelstromFloor { workload } => child("floor-node", || {
             let (mut input, mut output) = (std::io::stdin(), std::io::stdout());
             match Requests::find(&workload.unwrap_or_default()).map_err(anyhow::Error::msg)? {
                 Some(requests) => Ok(requests.serve_floor(&mut input, &mut output)?),

@@ -20,9 +20,9 @@ pub use self::tally::{Check, Tally};
 use crate::groups::Groups;
 use crate::history::key_bytes;
 use crate::mix::Class;
+use crate::seeds::stream_seed;
 use crate::share::Share;
 use crate::tape::Arrival;
-use crate::values::stream_seed;
 
 /// The first audit key. No load that fits into memory writes so many keys, and a signed number of 32 bits holds it.
 const FIRST_KEY: u32 = 2_000_000_000;

@@ -6,7 +6,7 @@
 //! A client has a connection and a session for each group. Both are numbered client by client, so a number modulo the count of the groups is
 //! its group.
 
-use crate::values::mixed;
+use crate::seeds::mixed;
 
 /// The number of the groups, at least 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use qlab_input::written_number;
 use serde::{Deserialize, Serialize};
 
-use crate::values::mixed;
+use crate::seeds::mixed;
 
 /// Bytes of the smallest value: its id.
 pub const VALUE_BYTES_MIN: u32 = 8;

@@ -11,7 +11,7 @@ use rand_pcg::Pcg64Mcg;
 use crate::arrivals::{Load, Spacing, Surge};
 use crate::keys::{KEYS_MAX, KeyDistribution, KeySampler};
 use crate::mix::{Class, Mix};
-use crate::values::stream_seed;
+use crate::seeds::stream_seed;
 
 /// Entries of the longest tape: 64 MiB. A longer run repeats it.
 pub const TAPE_ENTRIES_MAX: usize = 4 << 20;

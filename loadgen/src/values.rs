@@ -11,6 +11,7 @@
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
+use crate::seeds::mixed;
 use crate::sizes::ValueSizes;
 
 const FILLER_OFFSETS: usize = 4096;
@@ -66,19 +67,6 @@ pub fn value_id(value: &[u8]) -> Option<u64> {
     let id = u64::from_le_bytes(*id);
     let marked = rest.len().min(8);
     (rest[..marked] == mixed(id).to_le_bytes()[..marked]).then_some(id)
-}
-
-/// The seed of one of a run's independent random generators.
-pub(crate) const fn stream_seed(seed: u64, stream: u64) -> u64 {
-    mixed(mixed(seed) ^ stream)
-}
-
-/// A bijective hash (the finalizer of `splitmix64`, Steele, Lea and Flood, OOPSLA 2014).
-pub(crate) const fn mixed(id: u64) -> u64 {
-    let id = id.wrapping_add(0x9E37_79B9_7F4A_7C15);
-    let id = (id ^ (id >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-    let id = (id ^ (id >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-    id ^ (id >> 31)
 }
 
 #[cfg(test)]

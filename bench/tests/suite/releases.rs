@@ -212,11 +212,11 @@ fn a_run_keeps_the_keys_and_columns_of_each_release() {
         .find(|run| run.manifest.format == FORMAT && run.cells.len() == 1 && run.cells[0].system == "raft")
         .expect("each format has a sample");
     for file in ["cells.csv", "slices.csv", "faults.csv"] {
-        assert_eq!(
-            columns(&today.join(file)),
-            columns(&sample.dir.join(file)),
-            "other columns need a new format"
-        );
+        // The plan decides which switches have a column.
+        let fixed = |dir: &Path| {
+            Vec::from_iter(columns(&dir.join(file)).into_iter().filter(|it| !it.starts_with("switch.")))
+        };
+        assert_eq!(fixed(today), fixed(&sample.dir), "other columns need a new format");
     }
 }
 
@@ -355,7 +355,7 @@ fn the_results_of_each_format_are_sound_and_have_a_page() {
         "5 runs, 1 campaigns",
         "6 runs, 1 campaigns",
         "6 runs, 2 campaigns",
-        "17 runs, 0 campaigns, 2 studies",
+        "19 runs, 0 campaigns, 2 studies",
     ];
     for (release, counts) in RELEASES.into_iter().chain(["later"]).zip(counts) {
         let dir = copy_of(&stored(release));

@@ -17,11 +17,11 @@ use crate::keys::{KEYS_MAX, KeyDistribution};
 use crate::mix::Mix;
 use crate::object::Object;
 use crate::portion::Portion;
+use crate::seeds::stream_seed;
 use crate::share::Share;
 use crate::shared_loop::SharedLoop;
 use crate::sizes::ValueSizes;
 use crate::tape::TAPE_ENTRIES_MAX;
-use crate::values::stream_seed;
 use crate::workload::{Acquisition, Workload};
 
 /// The tape of a closed loop in a simulation, whose slow cores answer few operations. Drawing the usual one

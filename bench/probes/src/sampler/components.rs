@@ -4,7 +4,15 @@
 
 use qlab_report::format::profile::Component;
 
-use super::script::Frame;
+/// A function in a stack.
+#[derive(Debug)]
+pub(super) struct Frame {
+    /// `None` if its file has no symbol for it.
+    pub(super) function: Option<String>,
+    /// The name of that file.
+    pub(super) file: String,
+    pub(super) is_kernel: bool,
+}
 
 /// The beginnings of paths and symbols. If a name has several, as `<Type as Trait>::f` may, the first one in the name counts.
 const PATHS: &[(Component, &[&str])] = &[

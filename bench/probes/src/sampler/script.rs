@@ -5,20 +5,10 @@ use std::collections::BTreeMap;
 use anyhow::Context;
 
 use super::Stack;
-use super::components::component;
+use super::components::{Frame, component};
 
 pub(super) const FIELDS: &str = "comm,pid,tid,ip,sym,dso";
 const UNKNOWN: &str = "[unknown]";
-
-/// A function in a stack.
-#[derive(Debug)]
-pub(super) struct Frame {
-    /// `None` if its file has no symbol for it.
-    pub(super) function: Option<String>,
-    /// The name of that file.
-    pub(super) file: String,
-    pub(super) is_kernel: bool,
-}
 
 pub(super) fn stacks(printed: &str, period_ns: u64) -> anyhow::Result<BTreeMap<u32, Vec<Stack>>> {
     let mut all = BTreeMap::<u32, BTreeMap<String, Stack>>::new();
