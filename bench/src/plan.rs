@@ -67,7 +67,7 @@ use std::{
     time::Duration,
 };
 
-use qlab_report::format::place::CONFIRM;
+use qlab_report::format::place::{CONFIRM, Place};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 
@@ -200,6 +200,8 @@ pub struct Plan {
     pub source: String,
     /// What the user should know about how it was read.
     pub notes: Vec<String>,
+    /// The figures of each emulated disk that a cluster names, once a run has read or calibrated them.
+    pub(crate) disks: BTreeMap<String, String>,
 }
 
 /// One planned measurement.
@@ -258,6 +260,40 @@ impl Plan {
         let keys: BTreeSet<&String> =
             self.points.iter().flat_map(|point| point.place.varied.keys()).collect();
         keys.into_iter().cloned().chain(self.confirm.map(|_| CONFIRM.to_owned())).collect()
+    }
+
+    /// The position of each varied value of a place in its list. Cells of one name may have lists of their own: if none has all the
+    /// values, the parameter has no position.
+    pub(crate) fn positions(&self, place: &Place) -> BTreeMap<String, u32> {
+        let position = |(key, own): (&String, &String)| {
+            let mut lists = BTreeMap::<&str, Vec<&String>>::new();
+            for point in self.points.iter().filter(|point| point.place.cell == place.cell) {
+                let list = lists.entry(point.system.name()).or_default();
+                list.extend(point.place.varied.get(key).filter(|value| !list.contains(value)));
+            }
+            let longest = lists.values().max_by_key(|list| list.len())?;
+            let position = longest.iter().position(|value| *value == own)?;
+            lists
+                .values()
+                .flatten()
+                .all(|value| longest.contains(value))
+                .then(|| (key.clone(), position as u32))
+        };
+        place.varied.iter().filter_map(position).collect()
+    }
+
+    /// The round trips between the emulated sites that are used, in milliseconds, by the name of their matrix.
+    pub(crate) fn round_trips_ms(&self) -> BTreeMap<String, BTreeMap<String, f64>> {
+        let mut matrices = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for point in &self.points {
+            if let Some(placement) = point.placement.as_ref().filter(|it| it.is_emulated()) {
+                matrices
+                    .entry(point.sites.distances().to_owned())
+                    .or_default()
+                    .extend(placement.round_trips_ms());
+            }
+        }
+        matrices
     }
 
     /// The meanings of the counters that the systems declare, by system and name.

@@ -178,6 +178,7 @@ impl Trial<'_> {
             fault_schedule: (!point.faults.is_empty()).then(|| point.faults.to_string()),
             switches: point.all_switches(),
             expected: point.expected,
+            positions: plan.positions(&point.place),
             ..Cell::default()
         }
     }

@@ -39,6 +39,7 @@ pub(crate) mod records;
 pub mod recovery;
 pub mod run_dir;
 pub(crate) mod slices;
+pub mod slo;
 pub mod study;
 pub mod tail;
 pub mod turn;

@@ -19,7 +19,7 @@
 //! | [`round`] | the measured rows |
 //! | [`figure`] | the statistics of each figure |
 //! | [`decision`] | the answer of the stages |
-//! | [`rule`] | how figures decide, with and without turns |
+//! | [`rule`] | the answers, with and without turns |
 //! | `turns` | `--turns`, which replaces the stages |
 
 pub mod decision;
@@ -41,6 +41,7 @@ use clap::Args;
 use indicatif::ProgressBar;
 use qlab_report::analysis::quantity::Quantity;
 use qlab_report::analysis::ratios::floor_of;
+use qlab_report::analysis::rule::Widening;
 use qlab_report::spread::Spread;
 use qlab_report::statistics::DIFFERENCES_MAX;
 use qlab_report::{Cell, Output};
@@ -85,9 +86,10 @@ Examples:
 
 const EXAMPLES: &str = "\
 The answer is FASTER, SLOWER, SAME or CANNOT TELL. A change counts if its
-confidence interval excludes 0 and it exceeds 2 %. SAME and FASTER need a loss
-of 5 % to be ruled out, and state the worst change of each metric. A p99 that
-rises by half is SLOWER, and so is a version that alone does not keep up.
+confidence interval excludes 0 and it exceeds the threshold. SAME and FASTER
+need a loss as large as the margin to be ruled out in every row, and state the
+worst change of each metric. A p99 that rises by half is SLOWER, and so is a
+version that alone does not keep up.
 
 With --turns, the versions take the load in short turns. Throughput, median
 latency and CPU time of every row decide, and FLAGS may name a plan.
@@ -129,7 +131,7 @@ pub struct AbArgs {
     #[arg(long, hide_short_help = true, value_name = "N", conflicts_with = "turns", value_parser = flags::count_in(1..=CLIENTS_MAX))]
     pub(crate) clients: Option<u64>,
     /// Number of rounds, 6 to 20. Each takes about 12 seconds. Further ones replace rounds that cannot be compared [default: 8]. With --turns,
-    /// 3 to 20; by default as many as fit into two minutes, and at least 6.
+    /// 3 to 20; by default as many as fit into two minutes, and at least 6. Undecided rows then get two more minutes.
     #[arg(long, value_name = "N", value_parser = flags::count_in(TURN_ROUNDS_MIN..=DIFFERENCES_MAX as u64))]
     pub rounds: Option<u64>,
     /// Duration of each measurement with --load [default: 1s]. With --turns, by default 8 turns.
@@ -138,12 +140,15 @@ pub struct AbArgs {
     /// Give the versions the load in turns of this length, 200ms if none is given, and judge throughput, median latency and CPU time.
     #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "200ms", value_parser = turn)]
     pub(crate) turns: Option<Duration>,
-    /// Time to spend, with --turns. Every row gets 3 rounds, and further ones go to the rows with the widest intervals.
+    /// Time to spend, with --turns. Every row gets 3 rounds, and further ones go to the rows that are undecided.
     #[arg(long, value_name = "TIME", requires = "turns", conflicts_with = "rounds", value_parser = qlab_input::duration)]
     pub(crate) max_time: Option<Duration>,
-    /// The loss that must be ruled out in each row for SAME, with --turns [default: 5% times the square root of the number of rows].
-    #[arg(long, hide_short_help = true, value_name = "SHARE", requires = "turns", value_parser = resolution)]
-    pub(crate) resolution: Option<f64>,
+    /// The loss that a metric must exceed to be SLOWER [default: 2%].
+    #[arg(long, hide_short_help = true, value_name = "SHARE", value_parser = flags::loss)]
+    pub(crate) threshold: Option<f64>,
+    /// The loss that must be ruled out in each row for SAME; alias --resolution [default: 5%].
+    #[arg(long, alias = "resolution", hide_short_help = true, value_name = "SHARE", value_parser = flags::loss)]
+    pub(crate) margin: Option<f64>,
     /// Print one JSON object with the rows of all rounds instead of the table.
     #[arg(long)]
     pub json: bool,
@@ -155,14 +160,11 @@ pub struct AbArgs {
     pub flags: Vec<String>,
 }
 
-fn resolution(text: &str) -> Result<f64, String> {
-    match qlab_input::share(text)? {
-        share if share > 0.0 => Ok(share),
-        _ => Err("write a share above 0, such as 5%".to_owned()),
-    }
-}
-
 impl AbArgs {
+    const fn widening(&self) -> Widening {
+        Widening { threshold: self.threshold, margin: self.margin }
+    }
+
     fn system(&self) -> &str {
         self.system.as_deref().unwrap_or(System::DEFAULT.name())
     }
@@ -296,8 +298,12 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
     };
     let rounds = comparison.stages()?;
     comparison.progress.finish_and_clear();
-    let decision = Decision::of(&rounds);
-    console::print(&if args.json { json(&what, &decision, &rounds) } else { report(&decision, &rounds) })?;
+    let decision = Decision::of(&rounds, args.widening());
+    console::print(&if args.json {
+        json(&what, &decision, &rounds)
+    } else {
+        report(&decision, &rounds, args.widening())
+    })?;
     if decision.answer == Answer::Violated {
         console::note(format!("the run with the violation is in {}", comparison.results.keep().display()));
     }
@@ -347,7 +353,7 @@ fn dry_run() -> anyhow::Result<Command> {
 }
 
 /// The table, if the answer needs one, and the answer.
-fn report(decision: &Decision, rounds: &Rounds) -> String {
+fn report(decision: &Decision, rounds: &Rounds, chosen: Widening) -> String {
     let answer = console::paragraph(&format!("{}: {}", decision.answer.name(), decision.reason));
     if decision.figures.is_empty() {
         return answer;
@@ -360,8 +366,9 @@ fn report(decision: &Decision, rounds: &Rounds) -> String {
         )
     });
     format!(
-        "{}\n{drift}The histories of all measurements are correct.\n{answer}",
-        console::table(&figure::layout(&decision.figures))
+        "{}\n{drift}The histories of all measurements are correct.\n{}\n{answer}",
+        console::table(&figure::layout(&decision.figures)),
+        rule::tolerance_in_words(chosen)
     )
 }
 

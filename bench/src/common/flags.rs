@@ -20,6 +20,14 @@ pub fn count_in(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, Stri
     }
 }
 
+/// Reads a threshold or a margin.
+pub fn loss(text: &str) -> Result<f64, String> {
+    match qlab_input::share(text)? {
+        share if share >= 0.0 => Ok(share),
+        _ => Err("write a loss without its sign, such as 5%".to_owned()),
+    }
+}
+
 /// Reads one of these names, which the help and the errors list.
 #[derive(Clone, Debug)]
 pub struct Names(Vec<&'static str>);

@@ -150,6 +150,11 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     let answered_writes = (measured.judgement.verdict == Verdict::Linearizable)
         .then(|| &measured.outcome.recorder.class(Class::Write).response);
     let visible_ns = visibility.map(|it| &it.visible_ns).or(answered_writes);
+    // It is rounded, so that JSON keeps it exactly.
+    let futile_share = |class| {
+        let record = measured.outcome.recorder.class(class);
+        (record.answered > 0).then(|| (1e6 * record.mismatched as f64 / record.answered as f64).round() / 1e6)
+    };
     let freshness = Freshness {
         repairs_per_op: per_op(sum(|used| used.repairs).map(|repairs| repairs as f64)),
         ..measured.freshness.clone()
@@ -182,6 +187,13 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
             follower: per_op(follower_us),
         },
         operations_per_request,
+        // The reads of a set or a counter have no single value.
+        empty_reads_share: futile_share(Class::Read).filter(|_| trial.point.object_kind().is_none()),
+        failed_swaps_share: futile_share(if trial.point.system.writes_once() {
+            Class::Write
+        } else {
+            Class::ReadModifyWrite
+        }),
         by_size: super::sizes::figures(
             &trial.point.values,
             &measured.outcome.recorder,

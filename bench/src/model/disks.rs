@@ -53,7 +53,9 @@ impl DiskClusters {
                     .map(|it| it.disk.lines().trim_end().replace('\n', ", ")),
             );
             disks.dedup();
-            plan.notes.push(format!("the emulated disk {name} has {}", disks.join("; then ")));
+            let figures = disks.join("; then ");
+            plan.notes.push(format!("the emulated disk {name} has {figures}"));
+            plan.disks.insert(name.clone(), figures);
         }
         plan.notes.extend(here.doubt().map(str::to_owned));
         for point in &mut plan.points {

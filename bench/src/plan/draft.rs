@@ -352,6 +352,7 @@ impl Draft {
             points,
             source: self.source.clone().unwrap_or_else(|| self.to_toml()),
             notes: self.notes,
+            disks: BTreeMap::new(),
         })
     }
 

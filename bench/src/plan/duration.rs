@@ -61,6 +61,10 @@ impl Plan {
                 now_s += one_s
                     * f64::from(if slot.round == 1 && !saturates { SEARCH_FIRST } else { SEARCH_LATER })
                     + REST.as_secs_f64();
+                if point.running.is_none() && point.doubled.is_none() {
+                    now_s +=
+                        whole_s((point.warmup(self.warmup) + super::point::OVERLOAD_MEASURE).as_secs_f64());
+                }
                 if let Some(window) = self.confirm {
                     let load_s = (point.warmup(self.warmup) + window).as_secs_f64();
                     now_s += CONFIRMATIONS * (whole_s(load_s) + REST.as_secs_f64());

@@ -20,7 +20,7 @@ const DIES_EVERY: (i64, i64) = (1, i64::MAX);
 
 /// What the clients count if they do not queue.
 pub(crate) const FAILED_TRIES: Counter = Counter {
-    name: "failed_tries",
+    name: qlab_report::format::cell::FAILED_TRIES_COUNTER,
     meaning: "operations that found their lock held, or lost it before the release; the throughput includes them",
 };
 

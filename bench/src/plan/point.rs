@@ -37,7 +37,7 @@ const BEFORE_OVERLOAD: f64 = 0.75;
 const OVERLOAD_START: Duration = Duration::from_millis(500);
 const OVERLOAD_DURATION: Duration = Duration::from_secs(2);
 /// Duration of the measurement: the system has time to answer its backlog.
-const OVERLOAD_MEASURE: Duration = Duration::from_secs(8);
+pub(super) const OVERLOAD_MEASURE: Duration = Duration::from_secs(8);
 
 /// One system under one load: what is measured once in every round.
 #[derive(Clone, Debug, PartialEq)]

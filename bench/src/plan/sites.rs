@@ -280,6 +280,19 @@ impl Placement {
         }
     }
 
+    /// The round trip from each site of a replica to every other site that is used, in milliseconds, by a name such as `berlin–paris`.
+    pub(super) fn round_trips_ms(&self) -> Vec<(String, f64)> {
+        let (replicas, mut pairs) = (distinct(&self.replicas), Vec::new());
+        for &site in &replicas {
+            let others = replicas.iter().copied().chain(self.clients.iter().map(|it| &it.name[..]));
+            for other in others.filter(|other| *other != site) {
+                let ms = self.distances.round_trip(site, other).as_micros() as f64 / 1e3;
+                pairs.push((format!("{}–{}", site.min(other), site.max(other)), ms));
+            }
+        }
+        pairs
+    }
+
     /// The round-trip time between two replicas.
     pub fn between(&self, replica: usize, other: usize) -> Duration {
         self.distances.round_trip(&self.replicas[replica], &self.replicas[other])

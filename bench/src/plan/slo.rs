@@ -17,6 +17,7 @@ use qlab_report::analysis::quantity::{Better, Quantity};
 use qlab_report::format::metrics::Unit;
 use qlab_report::format::numbers::nanoseconds;
 use qlab_report::format::quantiles::samples;
+use qlab_report::format::slo::SloTerm;
 use strum::VariantArray;
 
 /// Where an operation without an answer sorts among response times: after the longest that can be recorded.
@@ -76,35 +77,71 @@ impl Slo {
         }
     }
 
-    /// Each way in which a row misses them, in words. `recorder` has its operations.
-    pub fn misses(&self, cell: &Cell, recorder: &Recorder) -> Vec<String> {
-        self.missed(|term| match term {
-            _ if term.of_search().is_some() => None,
-            Term::Latency((_, classes), objective) => {
-                latency_miss(*objective, &merged(recorder, classes), cell)
-            }
-            Term::Most(quantity, _) | Term::Least(quantity, _) => figure_miss(quantity, cell, term),
-        })
+    /// Stores in a row how it has kept each term, and returns each way in which it misses them, in words. `recorder` has its operations.
+    pub fn check(&self, cell: &mut Cell, recorder: &Recorder) -> Vec<String> {
+        let mut misses = Vec::new();
+        for term in &self.0 {
+            let (value, miss) = match term {
+                _ if !term.is_tested_by(cell) => {
+                    cell.slo.push(term.stored());
+                    continue;
+                }
+                Term::Latency((_, classes), objective) => {
+                    let record = merged(recorder, classes);
+                    let (quantile_ns, longest_ns) =
+                        quantile_and_longest_ns(*objective, &record, cell.operations_per_request);
+                    let ns =
+                        Some(quantile_ns.unwrap_or(longest_ns)).filter(|ns| (1..UNANSWERED_NS).contains(ns));
+                    (ns.map(|ns| ns as f64), latency_miss(*objective, &record, cell))
+                }
+                Term::Most(quantity, _) | Term::Least(quantity, _) => {
+                    (quantity.of(cell).or(quantity.longest(cell)), figure_miss(quantity, cell, term))
+                }
+            };
+            // It is rounded, so that JSON keeps it exactly.
+            let value = value.map(|it| (1e6 * it).round() / 1e6);
+            cell.slo.push(SloTerm { value, is_met: Some(miss.is_none()), ..term.stored() });
+            misses.extend(miss.map(|miss| term.missed(&miss)));
+        }
+        misses
     }
 
-    /// The same for a search, with the capacity that it has found.
+    /// Each way in which a search misses them, with the capacity that it has found.
     pub(crate) fn misses_of_search(&self, capacity: Option<&Capacity<'_>>) -> Vec<String> {
-        self.missed(|term| {
+        let miss = |term: &Term| {
             let quantity = term.of_search()?;
             let Some(capacity) = capacity else { return Some(quantity.absence(&[])) };
             let Some(value) = quantity.at_capacity(capacity) else {
                 return Some(quantity.absence_at(capacity));
             };
             term.beyond(value).map(|value| format!("it is {value}"))
-        })
-    }
-
-    fn missed(&self, miss: impl Fn(&Term) -> Option<String>) -> Vec<String> {
-        self.0.iter().filter_map(|term| Some(format!("{term} is missed: {}", miss(term)?))).collect()
+        };
+        self.0.iter().filter_map(|term| Some(term.missed(&miss(term)?))).collect()
     }
 }
 
 impl Term {
+    fn missed(&self, reason: &str) -> String {
+        format!("{self} is missed: {reason}")
+    }
+
+    /// Without a result.
+    fn stored(&self) -> SloTerm {
+        let (figure, bound) = match self {
+            Self::Latency(_, objective) => (None, objective.limit_ns() as f64),
+            Self::Most(quantity, bound) | Self::Least(quantity, bound) => (Some(quantity.id()), *bound),
+        };
+        let is_lower_bound = matches!(self, Self::Least(..));
+        SloTerm { term: self.to_string(), figure, bound, is_lower_bound, value: None, is_met: None }
+    }
+
+    /// A fault that never struck is not the system's miss. The run reports it as not tested.
+    fn is_tested_by(&self, cell: &Cell) -> bool {
+        let (Self::Most(quantity, _) | Self::Least(quantity, _)) = self else { return true };
+        let lacks_fault = quantity.is_of_faults() && cell.missed_faults() > 0 && quantity.of(cell).is_none();
+        !quantity.is_of_search() && !lacks_fault
+    }
+
     /// Its figure, if that is one of a search.
     fn of_search(&self) -> Option<&Quantity> {
         let (Self::Most(quantity, _) | Self::Least(quantity, _)) = self else { return None };
@@ -113,11 +150,8 @@ impl Term {
 
     /// A value of its figure in words, if it misses the bound.
     fn beyond(&self, value: f64) -> Option<String> {
-        match self {
-            Self::Most(quantity, most) if value > *most => Some(quantity.form()(value)),
-            Self::Least(quantity, least) if value < *least => Some(quantity.form()(value)),
-            _ => None,
-        }
+        let (Self::Most(quantity, _) | Self::Least(quantity, _)) = self else { return None };
+        (!self.stored().allows(value)).then(|| quantity.form()(value))
     }
 }
 
@@ -194,8 +228,6 @@ fn figure_miss(quantity: &Quantity, cell: &Cell, term: &Term) -> Option<String> 
             term.beyond(value).map(|value| format!("it is {value}{cause}"))
         }
         (None, Some(longest)) => term.beyond(longest).map(|longest| too_few(&longest)),
-        // That is not the system's miss. The run reports the fault as not tested.
-        (None, None) if quantity.is_of_faults() && cell.missed_faults() > 0 => None,
         (None, None) => Some(quantity.absence(&[cell])),
     }
 }

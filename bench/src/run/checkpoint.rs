@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use qlab_report::format::conditions::CLUSTER_FILE;
 use qlab_report::format::network::Hardware;
 use qlab_report::format::origin::Origin;
 use qlab_report::format::run_dir::PLAN_FILE;
@@ -15,9 +16,6 @@ use super::programs;
 use crate::common::calibration::Calibration;
 use crate::model::Model;
 use crate::plan::{Plan, Spent};
-
-/// The cluster in the folder of a predicted run.
-pub(super) const CLUSTER_FILE: &str = "cluster.toml";
 
 /// How a run was started.
 #[derive(Clone, Serialize, Deserialize)]

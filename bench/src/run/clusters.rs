@@ -119,8 +119,8 @@ impl Measurer for Clusters<'_> {
         if let Subject::Gossip(setup) = &point.subject
             && point.subject.is_simulated()
         {
-            let cell = simulated::measure(&trial, setup).context(step)?;
-            let misses = point.slo.misses(&cell, &Recorder::new(Window::NONE, 1));
+            let mut cell = simulated::measure(&trial, setup).context(step)?;
+            let misses = point.slo.check(&mut cell, &Recorder::new(Window::NONE, 1));
             return Ok(Measured { cell, misses, ended: self.elapsed(), ..Measured::default() });
         }
         let spec = load::spec(&trial);

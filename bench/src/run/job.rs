@@ -101,7 +101,7 @@ impl Measured {
         }
         Self {
             remarks: [&measured.remarks[..], &seen.events, &validity::remarks(&cell, &measured)].concat(),
-            misses: misses(trial, &cell, &measured.outcome.recorder),
+            misses: misses(trial, &mut cell, &measured.outcome.recorder),
             wrong_leader: measured.wrong_leader,
             tuning: trial.tuning(),
             version: measured.claims.version,
@@ -123,9 +123,9 @@ impl Measured {
     }
 }
 
-/// Each objective that a row misses, in words.
-fn misses(Trial { plan, point, .. }: &Trial<'_>, cell: &Cell, recorder: &Recorder) -> Vec<String> {
-    let mut misses = if point.slo.is_empty() { Vec::new() } else { point.slo.misses(cell, recorder) };
+/// Stores in a row how it has kept its objectives, and returns those that it misses, in words.
+fn misses(Trial { plan, point, .. }: &Trial<'_>, cell: &mut Cell, recorder: &Recorder) -> Vec<String> {
+    let mut misses = point.slo.check(cell, recorder);
     // The steps of a search may overload a system on purpose.
     if plan.has_slo() && cell.validity == Validity::Invalid && point.objective.is_none() {
         misses.push("the row is INVALID".to_owned());

@@ -35,6 +35,8 @@ pub(super) fn manifest(plan: &Plan, hosts: &[Arc<Agent>], work: &Path, health_be
         },
         varied: plan.varied(),
         counters: plan.counters(),
+        round_trips_ms: plan.round_trips_ms(),
+        disks: plan.disks.clone(),
         ..machines(plan, hosts, work)
     }
 }
@@ -54,7 +56,7 @@ pub(super) fn conditions(plan: &Plan, hosts: &[Arc<Agent>], work: &Path) -> Cond
     let others = hosts.iter().map(|agent| (agent.name.clone(), agent.ready.probed.clone()));
     let is_used_here = hosts.is_empty() || plan.loads_from_here();
     let here = is_used_here.then(|| (CONTROLLER.to_owned(), conditions::probe(work)));
-    Conditions { hosts: others.chain(here).collect() }
+    Conditions { hosts: others.chain(here).collect(), ..Conditions::default() }
 }
 
 /// The arguments of this program, as a command with which a shell repeats the run.

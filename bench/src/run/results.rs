@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use indicatif::ProgressBar;
-use qlab_report::format::conditions::Conditions;
+use qlab_report::format::conditions::{CLUSTER_FILE, Conditions};
 use qlab_report::format::origin::Origin;
 use qlab_report::format::run_dir::writer::resume::Mark;
 use qlab_report::{Cell, CellKey, Health, Manifest, Reason, RunWriter, Status, Verdict};
 
-use super::checkpoint::{CLUSTER_FILE, Carried, Resumed, Start, State};
+use super::checkpoint::{Carried, Resumed, Start, State};
 use super::job::{Job, Measured, Row, Series};
 use super::{Setting, ending, logs, remarks};
 use crate::cluster::Seen;

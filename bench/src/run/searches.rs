@@ -18,7 +18,7 @@ use crate::plan::{Factor, Plan, Point, Schedule};
 const SATURATION_STEP_MAX: Duration = Duration::from_secs(1);
 
 impl Runner<'_, '_> {
-    /// Finds the capacities of a round, and in the first one also how each system behaves when it is overloaded.
+    /// Finds the capacities of a round, and how each system behaves when it is overloaded.
     pub(super) fn search_capacities(&mut self, jobs: Vec<Job>) -> anyhow::Result<()> {
         let begin = |job: Job| {
             let last = self.searches.get(&job.slot.point);
@@ -68,9 +68,9 @@ impl Runner<'_, '_> {
     }
 
     fn overload(&mut self, Job { slot, point }: &Job, search: &Search) -> anyhow::Result<()> {
-        let is_wanted = slot.round == 1
-            && point.doubled.is_none()
-            && point.running.as_ref().is_none_or(|running| running.allows_overload);
+        // A cluster that already runs may have other clients, so it is overloaded only once.
+        let is_wanted = point.doubled.is_none()
+            && point.running.as_ref().is_none_or(|running| running.allows_overload && slot.round == 1);
         let Some(capacity_per_s) = search.passed_per_s().filter(|_| is_wanted) else { return Ok(()) };
         let overloaded = point.overloaded(capacity_per_s);
         let is_too_high = overloaded

@@ -182,7 +182,7 @@ fn speed() {
     within(..of("raft", CAPACITY).min(of("multi-paxos", CAPACITY)), others.map(|it| of(it, CAPACITY)));
     let kept = |system| of(system, CAPACITY) / of(system, "saturated /s");
     let percents = ["multi-paxos", "raft", "pbft", "jolteon"].map(|it| (100.0 * kept(it)).round());
-    assert_eq!(percents, [60.0, 69.0, 44.0, 17.0]);
+    assert_eq!(percents, [74.0, 77.0, 55.0, 21.0]);
     let [pbft, jolteon] = ["pbft", "jolteon"].map(|it| of(it, "p99") / of("raft", "p99"));
     ascending([2.0, pbft, 2.25, 4.5, jolteon, 5.0]);
     within(0.66.., page.figures(&[], "overload"));
@@ -284,7 +284,7 @@ fn the_ranking_repeats() {
     }
     within(-0.125..-0.055, page.figures(&[], "throughput"));
     within(-0.385..0.385, ["p50", "p99"].map(|it| page.figures(&[], it)).concat());
-    within(-0.795..0.795, page.figures(&[], "capacity"));
+    within(-0.455..0.455, page.figures(&[], "capacity"));
 }
 
 #[test]

@@ -100,8 +100,8 @@ fn the_workflow_of_the_manual_passes_on_another_runner_and_fails_on_a_worse_node
     let mut repository = Repository::new();
     assert!(repository.plan.points.iter().all(|point| !point.slo.is_empty()), "every cell has SLOs");
     for (conditions, expected, words) in [
-        (Conditions { cores: 2, host: 1.5, ..USUAL }, 0, "none is shown to have changed"),
-        (Conditions { cores: 8, host: 0.5, ..USUAL }, 0, "none is shown to have changed"),
+        (Conditions { cores: 2, host: 1.5, ..USUAL }, 0, "Passed"),
+        (Conditions { cores: 8, host: 0.5, ..USUAL }, 0, "Passed"),
         (Conditions { node: 1.5, ..USUAL }, 1, "p50 of maelstrom in steady (+50 %)"),
         (Conditions { cores: 8, host: 0.5, node: 1.5, ..USUAL }, 1, "p50 of maelstrom in steady (+50 %)"),
         (

@@ -49,6 +49,7 @@ mod stalls;
 mod stored;
 mod stored_sessions;
 mod sweeps;
+mod tables;
 mod tail;
 mod texts;
 mod tidy;

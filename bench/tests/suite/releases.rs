@@ -289,6 +289,21 @@ fn exports_keep_the_files_columns_and_values_of_recent_releases() {
     }
 }
 
+/// Figures without what the rule of their release has made of their values.
+fn values(mut figures: Value) -> Value {
+    const JUDGED: [&str; 8] =
+        ["interval", "p", "result", "rounds_needed", "relative", "rule_in_row", "is_relative", "change"];
+    match &mut figures {
+        Value::Object(object) => {
+            object.retain(|key, _| !JUDGED.contains(&&key[..]));
+            object.values_mut().for_each(|value| *value = values(value.take()));
+        }
+        Value::Array(items) => items.iter_mut().for_each(|value| *value = values(value.take())),
+        _ => {}
+    }
+    figures
+}
+
 #[test]
 fn compare_and_trend_keep_the_keys_and_figures_of_recent_releases() {
     for release in RECENT {
@@ -304,7 +319,11 @@ fn compare_and_trend_keep_the_keys_and_figures_of_recent_releases() {
             let earlier = stored(release).join(format!("json/{verb}.json"));
             assert_has_keys(&printed, &earlier);
             let today: Value = serde_json::from_str(&printed).unwrap();
-            assert_eq!(changes(&json(&earlier)["figures"], &today["figures"], "commit"), [""; 0], "{verb}");
+            assert_eq!(
+                changes(&values(json(&earlier)["figures"].take()), &today["figures"], "commit"),
+                [""; 0],
+                "{verb}"
+            );
         }
     }
 }
@@ -355,7 +374,7 @@ fn the_results_of_each_format_are_sound_and_have_a_page() {
         "5 runs, 1 campaigns",
         "6 runs, 1 campaigns",
         "6 runs, 2 campaigns",
-        "19 runs, 0 campaigns, 2 studies",
+        "20 runs, 0 campaigns, 2 studies",
     ];
     for (release, counts) in RELEASES.into_iter().chain(["later"]).zip(counts) {
         let dir = copy_of(&stored(release));

@@ -42,7 +42,7 @@ fn the_sample_pair_shows_that_raft_about_doubled_and_that_the_floor_moved_with_i
     let compared = qlab_in(dir.path(), &format!("compare '{before}' '{after}' --json")).json();
     let raft = throughput_of_raft(&compared);
     assert!((0.8..1.4).contains(&raft["absolute"]["change"].as_f64().unwrap()), "{raft}");
-    assert!(raft["absolute"]["result"] == "better" && raft["relative"]["result"] == "cannot tell", "{raft}");
+    assert!(raft["absolute"]["result"] == "better" && raft["relative"]["result"] == "passed", "{raft}");
     assert!(
         compared["notes"][0].as_str().unwrap().starts_with("The baseline moved as well"),
         "{}",

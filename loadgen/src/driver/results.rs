@@ -49,7 +49,7 @@ impl Results {
         self.enter(op, value, end, now_ns);
         self.processes.give_back(op.process);
         if !op.is_rereading() {
-            self.count(op, end, now_ns);
+            self.count(op, end, op.class == Class::Read && value == ABSENT, now_ns);
             if end != End::Failed {
                 self.count_size(op, value, now_ns);
             }
@@ -100,21 +100,21 @@ impl Results {
     /// A lock was released, or could not be acquired.
     pub(crate) fn lock_ended(&mut self, op: &Op, end: End, now_ns: u64) {
         self.processes.give_back(op.process);
-        self.count(op, end, now_ns);
+        self.count(op, end, false, now_ns);
     }
 
     /// The holder of a lock died. Its process is never used again.
     pub(crate) fn died(&mut self, op: &Op, now_ns: u64) {
-        self.count(op, End::Ok, now_ns);
+        self.count(op, End::Ok, false, now_ns);
     }
 
-    fn count(&mut self, op: &Op, end: End, now_ns: u64) {
+    fn count(&mut self, op: &Op, end: End, is_empty_read: bool, now_ns: u64) {
         if end == End::Failed {
             self.counters.errors += 1;
             self.recorder.failed(op.class, times(op, now_ns));
         } else {
             self.counters.completed += 1;
-            self.recorder.answered(op.class, times(op, now_ns), end == End::Mismatch);
+            self.recorder.answered(op.class, times(op, now_ns), end == End::Mismatch || is_empty_read);
             self.trace.completed(self.counters.completed, times(op, now_ns));
             if self.groups != Groups::ONE {
                 self.recorder.completed_in(self.groups.of_key(op.key), now_ns);

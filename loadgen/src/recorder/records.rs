@@ -23,7 +23,7 @@ pub struct ClassRecord {
     pub lag: Histogram<u64>,
     /// Operations answered.
     pub answered: u64,
-    /// Of those, operations that found another value than expected, such as a compare-and-set.
+    /// Of those, operations that did nothing: a compare-and-set that met another value, a try that got no lock, a read that found no value.
     pub mismatched: u64,
     /// Operations answered with an error: without effect, and in no histogram but lag.
     pub errors: u64,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Cell;
-use crate::analysis::{objective::Objective, rows::order};
+use crate::analysis::objective::Objective;
 
 /// The cell with which others are compared if it exists.
 pub(crate) const DEFAULT: &str = "default";
@@ -25,7 +25,7 @@ pub(crate) fn common_rate<'a>(cells: impl Iterator<Item = &'a Cell> + Clone) -> 
 pub(crate) fn base_setting<'a>(cells: impl Iterator<Item = &'a Cell> + Clone) -> Option<String> {
     let with_options = cells.clone().filter(|cell| cell.place.systems_with_options().next().is_some());
     let default = cells.clone().find(|cell| setting(cell) == DEFAULT);
-    default.or_else(|| with_options.min_by_key(|cell| order(&cell.cell))).map(setting)
+    default.or_else(|| with_options.min_by_key(|cell| cell.order())).map(setting)
 }
 
 /// The same system in the cell `base`, under the same load if possible, otherwise under another of its kind. `None` if that cell has

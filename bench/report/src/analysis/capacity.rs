@@ -3,8 +3,8 @@
 //! A rate passes if its history is correct, goodput follows the offered load, errors are rare, the load generator is not the
 //! bottleneck, and the latency and the time until writes are visible are within the objective and do not grow.
 
+mod curve;
 mod estimate;
-mod leeway;
 
 use std::collections::BTreeMap;
 
@@ -199,12 +199,19 @@ pub struct Capacity<'a> {
     pub(crate) place: Place,
     /// One search for each round, in the order of the rates that passed; at least one.
     pub(crate) searches: Vec<Search<'a>>,
+    /// The fixed rate from which on the same run shows the system above the objective.
+    pub(crate) late_per_s: Option<f64>,
 }
 
 impl Capacity<'_> {
     /// The search with the median capacity. Of an even number, it is the lower one of the two in the middle.
     pub(crate) fn median(&self) -> &Search<'_> {
         &self.searches[(self.searches.len() - 1) / 2]
+    }
+
+    /// The capacity. It is the estimate, or a lower bound if the searches have found no limit of the system; `None` if no rate passed.
+    pub fn per_s(&self) -> Option<f64> {
+        self.estimate().map(|it| it.value.exp()).or(self.passed_per_s())
     }
 
     /// The highest rate that passed, as the median of all rounds; `None` if there is none.
@@ -249,14 +256,17 @@ impl Capacity<'_> {
         }
     }
 
-    /// A search as one row.
+    /// A search as one row, which offers that round's part of the estimate.
     pub(crate) fn summary(&self, search: &Search<'_>) -> Option<Cell> {
         let row = search.end()?;
         Some(Cell {
             cell: self.cell.clone(),
             place: self.place.clone(),
             load: format!("{SEARCH_PREFIX}{}", self.objective),
-            offered_per_s: search.failed_per_s().and(search.passed_per_s()),
+            offered_per_s: self
+                .estimate()
+                .and(search.boundary_per_s())
+                .map(|per_s| per_s / self.lowering().exp()),
             verdict: if search.is_violated() { Verdict::Violated } else { row.verdict },
             ..row.clone()
         })
@@ -272,24 +282,30 @@ impl Capacity<'_> {
 pub fn capacities<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> Vec<Capacity<'a>> {
     type Rounds<'a> = BTreeMap<u32, Vec<&'a Cell>>;
     let mut groups: BTreeMap<(String, &str), (Objective, Rounds<'_>)> = BTreeMap::new();
+    let mut fixed = Vec::new();
     for cell in cells {
-        let (Some(objective), Some(name)) = (Objective::of(cell), cell.series()) else { continue };
+        let (Some(objective), Some(name)) = (Objective::of(cell), cell.series()) else {
+            fixed.push(cell);
+            continue;
+        };
         let (_, rounds) = groups.entry((name, &cell.system)).or_insert((objective, BTreeMap::new()));
         rounds.entry(cell.round).or_default().push(cell);
     }
     let by_rate = |a: Option<f64>, b: Option<f64>| a.unwrap_or(0.0).total_cmp(&b.unwrap_or(0.0));
-    let mut capacities: Vec<Capacity<'_>> = groups
+    let mut capacities: Vec<(_, Capacity<'_>)> = groups
         .into_iter()
         .filter_map(|((cell, system), (objective, rounds))| {
             let mut searches: Vec<Search<'_>> =
                 rounds.values().map(|cells| Search::of(cells, objective)).collect();
             searches.sort_by(|a, b| by_rate(a.passed_per_s(), b.passed_per_s()));
-            let place = rounds.values().next()?[0].place.without_rate()?;
-            Some(Capacity { cell, system, objective, place, searches })
+            let first = rounds.values().next()?[0];
+            let (place, late_per_s) =
+                (first.place.without_rate()?, curve::late_per_s(first, objective, &fixed));
+            Some((first.order_at(&place), Capacity { cell, system, objective, place, searches, late_per_s }))
         })
         .collect();
-    capacities.sort_by(|a, b| a.cell.cmp(&b.cell).then(by_rate(b.passed_per_s(), a.passed_per_s())));
-    capacities
+    capacities.sort_by(|a, b| a.0.cmp(&b.0).then(by_rate(b.1.per_s(), a.1.per_s())));
+    capacities.into_iter().map(|(_, capacity)| capacity).collect()
 }
 
 #[cfg(test)]
@@ -320,10 +336,6 @@ mod tests {
                     .as_f64()
                     .map(f64::round),
                 per_s
-            );
-            assert_eq!(
-                layout(&View::of(&cells)).unwrap().row(0).get(7).copied(),
-                per_s.map(count).as_deref()
             );
         }
     }
@@ -415,11 +427,29 @@ mod tests {
     }
 
     #[test]
-    fn several_rounds_give_one_interval_that_contains_all() {
+    fn a_curve_that_misses_the_objective_limits_the_capacity_in_every_part_of_its_run() {
+        let with_curve = |p99_ms: [u64; 3]| {
+            let fixed = [1e3, 2e3, 3e3].into_iter().zip(p99_ms).map(|(per_s, ms)| {
+                let mut cell = at(per_s, ms).named(format!("rates/load=open:{per_s}"));
+                cell.switches.remove(OBJECTIVE);
+                cell
+            });
+            let cells = Vec::from_iter(fixed.chain([at(4e3, 1), at(4.84e3, 90)]));
+            let view = View::of(&cells);
+            let per_s = view.capacities()[0].per_s();
+            assert_eq!(view.only(|it| Objective::of(it).is_some()).capacities()[0].per_s(), per_s);
+            per_s.unwrap().round()
+        };
+        assert_eq!(with_curve([1, 20, 30]), 1_888.0);
+        assert_eq!([[1, 1, 1], [1, 20, 1], [20, 20, 20]].map(with_curve), [4_400.0; 3]);
+    }
+
+    #[test]
+    fn the_table_has_the_estimate_and_its_interval() {
         let second = |cell| Cell { round: 2, ..cell };
         let cells = [at(2_000.0, 3), at(4_000.0, 30), second(at(4_000.0, 3)), second(at(5_000.0, 30))];
         let entry = capacities(&cells)[0].entry();
-        assert_eq!((&entry.value[..], &entry.detail[..]), ("2k", "2k–5k"));
+        assert_eq!((&entry.value[..], &entry.detail[..]), ("3.56k", "194–65.3k"));
     }
 
     #[test]
@@ -474,9 +504,9 @@ mod tests {
         let capacity = |cells: &[Cell]| {
             let [row] = &View::of(cells).summarised()[..] else { panic!("one search gives one row") };
             assert_eq!((&row.cell[..], &row.load[..]), ("capacity", "capacity:p99=10ms"));
-            row.offered_per_s
+            row.offered_per_s.map(f64::round)
         };
-        assert_eq!(capacity(&[at(500.0, 3), at(1_000.0, 3), at(2_000.0, 30)]), Some(1_000.0));
+        assert_eq!(capacity(&[at(500.0, 3), at(1_000.0, 3), at(2_000.0, 30)]), Some(1_414.0));
         assert_eq!(capacity(&[at(500.0, 30)]), None);
         assert_eq!(capacity(&[at(500.0, 3)]), None);
         let bound = Cell { reasons: vec![Reason::GeneratorBound], ..at(1_000.0, 30) };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::Cell;
 use crate::View;
-use crate::analysis::{doubt::Doubt, quantity::Quantity, rows::order};
+use crate::analysis::{doubt::Doubt, quantity::Quantity};
 use crate::format::{numbers::nanoseconds, tail::Cause};
 
 /// A p99 of at least so many medians gets a sentence.
@@ -16,7 +16,7 @@ const STOLEN_SHARE_MIN: f64 = 0.01;
 pub(crate) fn rounds<'a>(view: &View<'a>) -> Vec<Vec<&'a Cell>> {
     let mut groups: BTreeMap<_, Vec<&Cell>> = BTreeMap::new();
     for cell in view.cells().filter(|cell| cell.tail.is_some()) {
-        groups.entry((order(&cell.cell), &cell.system)).or_default().push(cell);
+        groups.entry((cell.order(), &cell.system)).or_default().push(cell);
     }
     groups.into_values().collect()
 }

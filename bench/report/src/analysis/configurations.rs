@@ -9,14 +9,11 @@ use crate::analysis::{
     capacity::Capacity,
     doubt::Doubt,
     objective::Objective,
+    order::words,
     ratios::{Compared, floor_of},
     rows::Row,
-    rows::order,
 };
-use crate::format::{
-    cell::OBJECTIVE,
-    place::{LOAD, SEARCH_PREFIX},
-};
+use crate::format::place::{LOAD, SEARCH_PREFIX};
 use crate::{Cell, Place, Verdict};
 
 /// The system with which several replicated ones are compared. It is less noisy than the unreplicated server.
@@ -69,9 +66,12 @@ pub(crate) fn configurations<'a>(view: &View<'a>) -> (Vec<Configuration<'a>>, Ba
     let base = base(view);
     all.sort_by(|a, b| a.standing().cmp(&b.standing()).then(b.merit().total_cmp(&a.merit())));
     // These sorts are stable, so the last one decides first.
-    let owned = |name: &str| Vec::from_iter(order(name).into_iter().map(|(n, part)| (n, part.to_owned())));
-    let setting = |it: &Configuration<'_>| (it.place.cell != DEFAULT, owned(&it.place.name("")));
-    let load = |it: &Configuration<'_>| it.load.as_deref().map(owned);
+    let setting = |it: &Configuration<'_>| (it.place.cell != DEFAULT, it.first.order_at(&it.place));
+    let position =
+        |load: &str| view.cells().filter(|it| it.load == load).find_map(|it| it.positions.get(LOAD));
+    let load = |it: &Configuration<'_>| {
+        it.load.as_deref().map(|load| (position(load).or(it.first.positions.get(LOAD)).copied(), words(load)))
+    };
     match base {
         Base::System(_) => all.sort_by_cached_key(|it| (setting(it), load(it))),
         _ => all.sort_by_cached_key(|it| (!it.is_floor(), it.first.system.clone(), load(it), setting(it))),
@@ -141,7 +141,7 @@ fn joined(mut singles: Vec<Configuration<'_>>) -> Option<Vec<Configuration<'_>>>
         BTreeSet::from_iter(singles.iter().map(|it| (it.kind(), &it.place.cell))).len() == kinds;
     let agree = |a: &Configuration<'_>, b: &Configuration<'_>| {
         (&a.first.system, &a.place.varied) != (&b.first.system, &b.place.varied)
-            || differ_only_in_load(a.first, b.first)
+            || a.first.differs_only_in_load(b.first)
     };
     let has_one_setting =
         has_cell_for_each_kind && singles.iter().all(|a| singles.iter().all(|b| agree(a, b)));
@@ -160,17 +160,6 @@ fn joined(mut singles: Vec<Configuration<'_>>) -> Option<Vec<Configuration<'_>>>
     let is_complete =
         |it: &Configuration<'_>| it.lines().count() + usize::from(it.capacity.is_some()) == kinds;
     all.values().all(is_complete).then(|| all.into_values().collect())
-}
-
-fn differ_only_in_load(a: &Cell, b: &Cell) -> bool {
-    let parameters = |it: &Cell| {
-        let mut switches = it.switches.clone();
-        switches.remove(OBJECTIVE);
-        let requests =
-            (it.value_bytes, it.read_fraction, it.keys, it.key_distribution.clone(), it.connections);
-        (requests, it.replicas, it.durability, switches)
-    };
-    parameters(a) == parameters(b)
 }
 
 fn base<'a>(view: &View<'a>) -> Base<'a> {
@@ -234,7 +223,7 @@ impl<'a> Configuration<'a> {
     fn merit(&self) -> f64 {
         let throughput =
             self.closed.as_ref().and_then(|it| it.range(Quantity::THROUGHPUT)).map(|it| it.median);
-        let capacity = self.capacity.as_ref().map(Capacity::estimated_per_s);
+        let capacity = self.capacity.as_ref().and_then(Capacity::per_s);
         let p50 = self.open.as_ref().and_then(Row::ranked_p50).map(|it| -it.median);
         throughput.or(capacity).or(p50).unwrap_or(f64::MIN)
     }

@@ -68,8 +68,8 @@ pub struct CostComparison<'a> {
     pub(crate) removed: Vec<&'a CostRow>,
     /// The toolchains of both tables, where they keep instructions from being compared.
     pub(crate) toolchains: BTreeSet<[String; 2]>,
-    /// Rows whose instructions only the first table has.
-    pub(crate) uncounted: usize,
+    /// For each table, the common rows whose instructions it lacks.
+    pub(crate) uncounted: [usize; 2],
 }
 
 impl<'a> CostComparison<'a> {
@@ -94,8 +94,8 @@ impl<'a> CostComparison<'a> {
     fn add(&mut self, old: &CostRow, new: &'a CostRow) {
         for count in &COUNTS {
             match ((count.of)(old), (count.of)(new)) {
-                (None, _) => {}
-                (Some(_), None) => self.uncounted += 1,
+                (None, _) => self.uncounted[0] += 1,
+                (Some(_), None) => self.uncounted[1] += 1,
                 _ if count.needs_same_toolchain && old.toolchain() != new.toolchain() => {
                     self.toolchains.insert([old.toolchain(), new.toolchain()]);
                 }

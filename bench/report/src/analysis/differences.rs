@@ -1,6 +1,6 @@
 //! The recorded conditions in which two runs differ.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
@@ -20,7 +20,7 @@ pub struct Setup<'a> {
 /// One condition, with its values in words.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Difference {
-    pub(crate) condition: &'static str,
+    pub(crate) condition: String,
     pub(crate) before: String,
     pub(crate) after: String,
 }
@@ -30,13 +30,69 @@ pub(crate) fn differences([before, after]: [Setup<'_>; 2]) -> Vec<Difference> {
     let mut differences = Vec::new();
     for ((condition, before), (_, after)) in before.values().into_iter().zip(after.values()) {
         if before != after && !before.is_empty() && !after.is_empty() {
-            differences.push(Difference { condition, before, after });
+            differences.push(Difference { condition: condition.to_owned(), before, after });
+        }
+    }
+    let [old, new] = [before, after].map(|it| it.inputs());
+    for (condition, before) in &old {
+        if let Some(after) = new.get(condition).filter(|after| *after != before) {
+            differences.push(Difference {
+                condition: condition.clone(),
+                before: before.clone(),
+                after: after.clone(),
+            });
+        }
+    }
+    let [old, new] = [before, after].map(|it| keys_of(&it.conditions.cluster, "the cluster's "));
+    let mut keys = Vec::from_iter(BTreeSet::from_iter(old.keys().chain(new.keys())));
+    // The many costs of a processor come last.
+    keys.sort_by_key(|key| key.contains("costs."));
+    for key in keys.into_iter().filter(|_| !old.is_empty() && !new.is_empty()) {
+        let [before, after] = [&old, &new].map(|it| or_none(it.get(key).cloned()));
+        if before != after {
+            differences.push(Difference { condition: key.clone(), before, after });
         }
     }
     differences
 }
 
+/// The values of a cluster file, by names such as `sync` and `machine.2.cores` after a prefix.
+fn keys_of(table: &toml::Table, prefix: &str) -> BTreeMap<String, String> {
+    let mut keys = BTreeMap::new();
+    for (key, value) in table {
+        match value {
+            toml::Value::Table(inner) => keys.extend(keys_of(inner, &format!("{prefix}{key}."))),
+            toml::Value::Array(items) if items.iter().any(toml::Value::is_table) => {
+                for (number, inner) in (1..).zip(items.iter().filter_map(toml::Value::as_table)) {
+                    keys.extend(keys_of(inner, &format!("{prefix}{key}.{number}.")));
+                }
+            }
+            _ => {
+                _ = keys.insert(
+                    format!("{prefix}{key}"),
+                    value.as_str().map_or_else(|| value.to_string(), str::to_owned),
+                )
+            }
+        }
+    }
+    keys
+}
+
 impl Setup<'_> {
+    /// What it has read from the matrices of distances, and from the cluster files of its emulated disks.
+    fn inputs(&self) -> BTreeMap<String, String> {
+        let mut inputs = BTreeMap::new();
+        for (matrix, pairs) in &self.manifest.round_trips_ms {
+            inputs.extend(
+                pairs.iter().map(|(pair, ms)| (format!("round trip {pair} of {matrix}"), format!("{ms} ms"))),
+            );
+        }
+        inputs.extend(
+            self.manifest.disks.iter().map(|(name, lines)| (format!("emulated disk {name}"), lines.clone())),
+        );
+        inputs
+    }
+
     /// A value is empty if it was not recorded.
     fn values(&self) -> Vec<(&'static str, String)> {
         let Manifest { code, design, hosts, machine, .. } = self.manifest;
@@ -106,6 +162,7 @@ mod tests {
         };
         let probed = |sync_ns| Conditions {
             hosts: [("here".to_owned(), Probed { sync_ns: Some(sync_ns), ..Probed::default() })].into(),
+            ..Conditions::default()
         };
         let found = |before: (&Manifest, &Conditions), after: (&Manifest, &Conditions)| {
             let all =

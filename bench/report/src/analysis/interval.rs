@@ -144,14 +144,39 @@ impl Mean {
         Some(around(self.value, levels.map(|it| it.half_width(confidence)).reduce(f64::max)?))
     }
 
-    /// The change since another run, and the probability of so large a change between equal runs. `None` if a run has one round.
-    pub(crate) fn since(self, before: Self) -> Option<(Estimate, f64)> {
+    pub(crate) const fn value(self) -> f64 {
+        self.value
+    }
+
+    /// The change since another run; `None` if a run has one round.
+    pub(crate) fn since(self, before: Self) -> Option<Difference> {
         let larger = |it: Self| Some(it.of_rounds?.value.max(it.of_cycles.map_or(0.0, |it| it.value)));
         let freedom = 2 * self.of_rounds?.freedom.min(before.of_rounds?.freedom);
-        let (change, variance) =
-            (self.value - before.value, Variance { value: larger(self)? + larger(before)?, freedom });
-        let t = if change == 0.0 { 0.0 } else { change.abs() / variance.value.sqrt() };
-        Some((around(change, variance.half_width(CONFIDENCE)), (1.0 - student::within(t, freedom)).max(0.0)))
+        Some(Difference {
+            value: self.value - before.value,
+            variance: larger(self)? + larger(before)?,
+            freedom,
+        })
+    }
+}
+
+/// The difference of the means of two runs, which follows Student's distribution.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Difference {
+    pub(crate) value: f64,
+    pub(crate) variance: f64,
+    pub(crate) freedom: usize,
+}
+
+impl Difference {
+    pub(crate) fn estimate(self, confidence: f64) -> Estimate {
+        around(self.value, Variance { value: self.variance, freedom: self.freedom }.half_width(confidence))
+    }
+
+    /// The probability of so large a difference between equal runs.
+    pub(crate) fn p(self) -> f64 {
+        let t = if self.value == 0.0 { 0.0 } else { self.value.abs() / self.variance.sqrt() };
+        (1.0 - student::within(t, self.freedom)).max(0.0)
     }
 }
 

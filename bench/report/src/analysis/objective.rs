@@ -72,10 +72,17 @@ impl Objective {
     /// The response time that the objective limits. If there were too few operations for the quantile, it is the longest one: no quantile
     /// is longer. `None` without operations.
     pub(crate) fn measured_ns(self, cell: &Cell) -> Option<u64> {
-        let quantiles = cell.response_ns.with_shares();
-        let usual = quantiles.into_iter().find(|(per_mille, _)| per_mille * 1_000 == self.per_million);
+        let usual = self.among_usual(cell);
         let with_failures = cell.objective_ns.filter(|_| cell.failed() > 0);
         usual.map_or(cell.objective_ns, |(_, ns)| ns.max(with_failures)).or(cell.response_ns.max)
+    }
+
+    /// Its quantile in thousandths, with the value in a row, if it is one of those that every row stores.
+    pub(crate) fn among_usual(self, cell: &Cell) -> Option<(u64, Option<u64>)> {
+        cell.response_ns
+            .with_shares()
+            .into_iter()
+            .find(|(per_mille, _)| per_mille * 1_000 == self.per_million)
     }
 
     /// Whether the quantile is still that of an answered operation if this share has failed.

@@ -1,7 +1,10 @@
 //! The parameters of cells in tables: a column for each that varies, and a caption for the others.
 
+mod unnamed;
+
 use std::{cmp::Reverse, collections::BTreeMap};
 
+pub(crate) use self::unnamed::{options_in_words, parameters_in_words};
 use crate::Cell;
 use crate::format::{
     by_size::{AtSize, VALUE_MIX},
@@ -135,10 +138,15 @@ fn switch(cell: &Cell, metric: &Metric) -> Option<String> {
 }
 
 fn switches(cell: &Cell) -> Option<String> {
+    other_switches(cell).reduce(|all, next| format!("{all} {next}"))
+}
+
+/// Each switch that no other parameter shows, with its value.
+fn other_switches(cell: &Cell) -> impl Iterator<Item = String> {
     let elsewhere =
         PARAMETERS.iter().map(|it| it.metric.id).chain([OBJECTIVE, VALUE_MIX, UNKNOWN_DURABILITY.0]);
-    let others = cell.switches.iter().filter(|(name, _)| elsewhere.clone().all(|it| it != *name));
-    others.map(|(name, value)| format!("{name}={value}")).reduce(|all, next| format!("{all} {next}"))
+    let others = cell.switches.iter().filter(move |(name, _)| elsewhere.clone().all(|it| it != *name));
+    others.map(|(name, value)| format!("{name}={value}"))
 }
 
 pub(crate) fn counted(number: &str, noun: &str) -> String {

@@ -10,7 +10,7 @@ mod source;
 
 pub use self::definition::Better;
 pub(crate) use self::definition::{Join, Nature, Section};
-pub(crate) use self::list::{PAUSE_NS, divided};
+pub(crate) use self::list::divided;
 pub(crate) use self::source::Part;
 use self::{definition::Definition, list::LIST, source::Source};
 use crate::analysis::capacity::{Capacity, Search};
@@ -166,16 +166,27 @@ impl Quantity {
             (_, Some((events, trials))) => Some(events as f64 / trials as f64),
             (Join::Total, _) => values.reduce(|sum, value| sum + value),
             (Join::Middle, _) => self.of(middle_round(rounds)?),
-            (Join::Median, _) => Some(Spread::of(values)?.median),
+            (Join::Median | Join::Geometric, _) => self.typical(&Vec::from_iter(values)),
         }
     }
 
-    /// The same for the searches of a capacity.
+    /// The median of the values of its rounds, or the geometric mean of those of a capacity.
+    pub(crate) fn typical(&self, values: &[f64]) -> Option<f64> {
+        if self.join() == Join::Geometric {
+            return Some((values.iter().map(|it| it.ln()).reduce(|a, b| a + b)? / values.len() as f64).exp());
+        }
+        Some(Spread::of(values.iter().copied())?.median)
+    }
+
+    /// Its value for the searches of a capacity, as tables show it. A figure of the overload needs a value in each round that has one.
     pub fn at_capacity(&self, capacity: &Capacity<'_>) -> Option<f64> {
         let searches = Vec::from_iter(capacity.searches.iter().filter(|it| it.end().is_some()));
         let values = searches.iter().filter_map(|search| self.of_search(search));
+        let lacks_value = |it: &&Search<'_>| it.overload.is_some() && self.of_search(it).is_none();
         match self.join() {
             _ if !self.is_of_search() => self.joined(&capacity.ends()),
+            _ if self.is_of_overload() && searches.iter().any(lacks_value) => None,
+            Join::Geometric => capacity.per_s(),
             Join::Total => values.reduce(|sum, value| sum + value),
             Join::Middle => self.of_search(searches.get(searches.len().saturating_sub(1) / 2)?),
             Join::Median => Some(Spread::of(values)?.median),
@@ -245,8 +256,8 @@ impl Quantity {
         matches!(self.source(), Source::Searched(_) | Source::Overload(_))
     }
 
-    /// Whether a run measures it once, however many rounds it has.
-    pub(crate) fn is_single(&self) -> bool {
+    /// Whether it is of the overload after a search.
+    pub(crate) fn is_of_overload(&self) -> bool {
         matches!(self.source(), Source::Overload(_))
     }
 
@@ -278,7 +289,7 @@ impl Quantity {
     /// Why the searches of a capacity have no value, in words.
     pub fn absence_at(&self, capacity: &Capacity<'_>) -> String {
         let has_overload = capacity.searches.iter().any(|it| it.end().is_some() && it.overload.is_some());
-        if self.is_single() && has_overload {
+        if self.is_of_overload() && has_overload {
             return "the system did not recover from the overload".to_owned();
         }
         self.absence(&capacity.ends())
@@ -299,7 +310,11 @@ impl Quantity {
 
     /// Its name beside the median of its rounds, which says so if the tables of a run show another statistic.
     pub(crate) fn name_of_median(&self) -> String {
-        if self.join() == Join::Median { self.name() } else { format!("median {}", self.name()) }
+        if matches!(self.join(), Join::Median | Join::Geometric) {
+            self.name()
+        } else {
+            format!("median {}", self.name())
+        }
     }
 
     /// Its name as one word, for `--slo`.
@@ -323,7 +338,7 @@ impl Quantity {
 
     /// How its rounds are joined, in a word.
     pub fn statistic(&self) -> &'static str {
-        ["median", "total", "middle"][self.join() as usize]
+        ["median", "total", "middle", "geometric mean"][self.join() as usize]
     }
 
     pub(crate) fn join(&self) -> Join {
@@ -379,15 +394,11 @@ impl Quantity {
         self.definition().nature
     }
 
-    /// The nature by which it is judged in this row. Processor time explains the figures that clients see. The latency of a closed loop
-    /// follows from its throughput, and that of `saturate` also from the queue that each run has chosen.
+    /// The nature by which it is judged in this row. Processor time explains the figures that clients see. The median latency of a closed
+    /// loop follows from its throughput.
     pub(crate) fn nature_in(&self, cell: &Cell) -> Nature {
-        match self.times() {
-            Some(_) if cell.is_saturating() => Nature::Context,
-            Some(_) if cell.is_closed_loop() && self.nature() == Nature::Speed => Nature::Detail,
-            None if self.metric() == CPU => Nature::Detail,
-            _ => self.nature(),
-        }
+        let follows_throughput = self.times().is_some() && cell.is_closed_loop() && self.is_typical();
+        if follows_throughput || self.metric() == CPU { Nature::Detail } else { self.nature() }
     }
 
     /// A difference up to this one means nothing, whatever its ratio.
@@ -395,7 +406,7 @@ impl Quantity {
         self.definition().slack
     }
 
-    /// Whether it takes part in the test of all times and rates together.
+    /// Whether it is a time or a rate that can decide a comparison.
     pub(crate) fn is_tested(&self) -> bool {
         matches!(self.nature(), Nature::Speed | Nature::Wait)
     }

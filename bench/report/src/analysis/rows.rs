@@ -143,14 +143,9 @@ pub(crate) fn rows<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> Vec<Row<'a>
     rows.sort_by_cached_key(|row| {
         let (is_routed, ..) = row.league();
         let place = row.rank.map(|rank| (row.league(), rank.place));
-        (order(&row.first.cell), is_routed, !row.is_floor(), place.is_none(), place, &row.first.system)
+        (row.first.order(), is_routed, !row.is_floor(), place.is_none(), place, &row.first.system)
     });
     rows
-}
-
-/// Sorts names of cells by the numbers in them: `replicas=8` before `replicas=16`.
-pub(crate) fn order(cell: &str) -> Vec<(Option<u64>, &str)> {
-    cell.split(['/', '=', ':']).map(|part| (part.parse().ok(), part)).collect()
 }
 
 fn row<'a>(repeats: &[&'a Cell], floor: &[&'a Cell]) -> Row<'a> {

@@ -10,13 +10,16 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use crate::Run;
 use crate::analysis::{
-    comparison::{Change, Figure, Measured, between},
+    comparison::{Figure, Measured, base, between},
+    interval::Mean,
+    order::Order,
     quantity::{Nature, Quantity},
     ratios::Side,
+    rule::{Outcome, Widening},
 };
 use crate::format::network::Network;
-use crate::{Run, spread::Spread};
 
 /// A cell, a system and a figure.
 pub(crate) type Key = (String, String, Quantity);
@@ -26,7 +29,10 @@ pub(crate) type Key = (String, String, Quantity);
 pub(crate) struct Point {
     /// The place of the run in the series.
     pub(crate) run: usize,
-    pub(crate) median: f64,
+    /// As the tables of the run show it.
+    pub(crate) value: f64,
+    /// The same for its ratio to the base of its row; `None` if it has none.
+    pub(crate) ratio: Option<f64>,
     has_rounds: bool,
     /// Whether the run before it on its kind of host machine has this row, with the same parameters.
     pub(crate) continues: bool,
@@ -54,6 +60,8 @@ pub(crate) struct Move {
 pub(crate) struct Courses {
     /// In the order of the runs.
     pub(crate) points: BTreeMap<Key, Vec<Point>>,
+    /// The place of each cell in the tables of its latest run.
+    pub(crate) orders: BTreeMap<String, Order>,
     /// The number of runs in which a system was tested against an earlier run.
     pub(crate) compared: usize,
     /// The places of the runs that were not tested or only in part, each with the reason.
@@ -94,29 +102,37 @@ impl Courses {
             Some((run, gaps.collect::<Option<Vec<String>>>()?.pop()?))
         };
         let gaps = (1..runs.len()).filter_map(gap).collect();
-        Self { points, compared: (1..runs.len()).filter(is_compared).count(), gaps }
+        let firsts = series.measured.iter().flat_map(Measured::firsts);
+        let orders = firsts.map(|it| (it.cell.clone(), it.order())).collect();
+        Self { points, orders, compared: (1..runs.len()).filter(is_compared).count(), gaps }
     }
 }
 
 impl Series<'_> {
     /// Adds the points of a run to the courses.
     fn add(&self, run: usize, courses: &mut BTreeMap<Key, Vec<Point>>) {
-        for first in self.measured[run].firsts() {
+        let (measured, setting) = (&self.measured[run], base::setting(&self.measured[run]));
+        for first in measured.firsts() {
+            let base = base::base(first, measured, setting.as_deref());
             let (side, row) = (
                 Side { cell: &first.cell, system: &first.system },
                 (first.cell.clone(), first.system.clone()),
             );
             let continues =
                 self.last_alike(run).is_some_and(|since| self.pair(since, run).rows.contains_key(&row));
-            for quantity in self.measured[run].quantities(side) {
-                let values = self.measured[run].values(side, &quantity).into_iter().flatten();
-                let has_rounds = values.clone().count() >= self.measured[run].rounds_min(side);
-                let Some(Spread { median, .. }) = Spread::of(values) else { continue };
+            for quantity in measured.quantities(side) {
+                let values = measured.values(side, &quantity);
+                let has_rounds = values.len() >= measured.rounds_min(side);
+                let Some(value) = quantity.typical(&values) else { continue };
+                let base = base.filter(|_| quantity.nature() == Nature::Speed);
+                let ratio = base
+                    .and_then(|base| Mean::of(&measured.ratios(side, base, &quantity)))
+                    .map(|it| it.value().exp());
                 let key = (row.0.clone(), row.1.clone(), quantity);
                 let course = courses.entry(key.clone()).or_default();
                 let mut steps = self.predecessors(run).filter_map(|since| self.change(&key, since, run));
                 let step = steps.find(|step| self.is_new(step, course, run));
-                course.push(Point { run, median, has_rounds, continues, step, drift: None });
+                course.push(Point { run, value, ratio, has_rounds, continues, step, drift: None });
             }
         }
     }
@@ -172,8 +188,7 @@ impl Series<'_> {
     fn has_rounds(&self, (cell, system, quantity): &Key, since: usize, run: usize) -> bool {
         let pair = self.pair(since, run);
         let mut figures = pair.rows.get(&(cell.clone(), system.clone())).into_iter().flatten();
-        figures
-            .any(|it| it.quantity == *quantity && (it.is_tested() || it.is_exact || it.absolute.has_rounds()))
+        figures.any(|it| it.quantity == *quantity && it.deciding().has_interval())
     }
 
     fn change_of_pair(&self, (cell, system, quantity): &Key, since: usize, run: usize) -> Option<Move> {
@@ -184,16 +199,17 @@ impl Series<'_> {
             return None;
         }
         // A trend decides nothing, so it also marks the ratios that are not primary.
-        let has_own_ratio =
-            figure.relative.as_ref().is_some_and(|(_, it)| it.finding.change() != Change::None);
-        let is_own = figure.change != Change::None || has_own_ratio;
-        let has_moved = quantity.is_tested() && figure.absolute.finding.change() != Change::None;
-        (is_own || figure.is_unexplained || has_moved && self.are_alike(since, run)).then(|| Move {
+        let has_own_ratio = figure.relative.as_ref().is_some_and(|(_, it)| figure.outcome_of(it).is_change());
+        let is_own =
+            figure.is_attributable() && (figure.outcome().is_some_and(Outcome::is_change) || has_own_ratio);
+        let is_beyond_host = figure.outcome().is_some() && figure.shown() == Outcome::Worse;
+        let has_moved = quantity.is_tested() && figure.outcome_of(&figure.absolute).is_change();
+        (is_own || is_beyond_host || has_moved && self.are_alike(since, run)).then(|| Move {
             since,
-            value: if is_own { figure.deciding().value } else { figure.absolute.value },
+            value: if is_own { figure.deciding().value() } else { figure.absolute.value() },
             is_own,
             is_relative: is_own && figure.relative.is_some(),
-            threshold: figure.threshold,
+            threshold: figure.tolerance().threshold.ln_1p(),
         })
     }
 
@@ -220,15 +236,16 @@ impl Series<'_> {
 
 impl Pair {
     fn of(runs: [&Measured<'_>; 2], are_alike: bool) -> Self {
-        let comparison = match between(runs, None) {
+        let comparison = match between(runs, Widening::default()) {
             Ok(comparison) => comparison,
             Err(reason) => return Self { gap: Some(reason), ..Self::default() },
         };
-        let mut pair = Self { gap: comparison.gaps().first().cloned(), ..Self::default() };
+        let mut pair = Self { gap: comparison.gaps.first().cloned(), ..Self::default() };
         let has_only_floors = runs.iter().all(|run| run.has_only_floors());
         for figure in comparison.figures {
             let is_test = figure.is_tested() && (has_only_floors || !figure.is_of_floor());
-            if are_alike || figure.has_floor || figure.relative.is_some() || figure.change != Change::None {
+            let has_changed = figure.outcome().is_some_and(Outcome::is_change);
+            if are_alike || figure.host.is_some() || figure.relative.is_some() || has_changed {
                 pair.is_tested |= is_test;
                 pair.rows.entry((figure.cell.clone(), figure.system.clone())).or_default().push(figure);
             } else if is_test {

@@ -52,7 +52,16 @@ impl<'a> View<'a> {
     /// The view of some of its measurements. It is built only if one is left out.
     pub(crate) fn only(&self, is_kept: impl Fn(&Cell) -> bool) -> Cow<'_, Self> {
         let kept = Vec::from_iter(self.cells().filter(|cell| is_kept(cell)));
-        if kept.len() == self.cells.len() { Cow::Borrowed(self) } else { Cow::Owned(Self::with(kept)) }
+        if kept.len() == self.cells.len() {
+            return Cow::Borrowed(self);
+        }
+        let mut part = Self::with(kept);
+        // A capacity depends on rows outside of its searches, and must be the same without them.
+        for own in &mut part.capacities {
+            let whole = self.capacities.iter().find(|it| (it.system, &it.cell) == (own.system, &own.cell));
+            own.late_per_s = whole.and_then(|it| it.late_per_s);
+        }
+        Cow::Owned(part)
     }
 
     pub(crate) fn cells(&self) -> impl DoubleEndedIterator<Item = &'a Cell> + Clone {
@@ -94,8 +103,8 @@ impl<'a> View<'a> {
         Quantity::columns(section, &self.cells)
     }
 
-    /// Its measurements, with one for each search instead of those of its rates. Its offered rate is the capacity in that round: the highest
-    /// rate that passed. It is `None` where the capacity has only one known end, because it may then be any higher or lower rate.
+    /// Its measurements, with one for each search instead of those of its rates. Its offered rate is the capacity in that round. It is
+    /// `None` where the capacity has no estimate, because it may then be any higher or lower rate.
     pub(crate) fn summarised(&self) -> Vec<Cell> {
         let mut all = Vec::new();
         for capacity in &self.capacities {

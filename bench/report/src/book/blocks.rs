@@ -148,7 +148,13 @@ impl Document<'_> {
                 return self.add(run, "heat-map", Some(map.draw(Sheet::FRONT.of(origin))));
             }
             ["recovery"] => return self.add(run, "recovery", over_time()?),
-            ["cost", cell] => return self.add(run, "cost", charts::cost::draw_on(sheet, cell, view)),
+            ["cost", cell] => {
+                return self.add(
+                    run,
+                    "cost",
+                    charts::cost::draw_on(sheet, &view.only(|it| it.cell == *cell)),
+                );
+            }
             ["throughput"] => return self.add(run, "throughput", totals::throughput(sheet, view)),
             ["errors"] => return self.add(run, "errors", totals::clock_errors(sheet, view)),
             ["sweep"] => return self.add(run, "sweep", charts::sweep::first(view)),
@@ -202,9 +208,7 @@ impl Document<'_> {
             ["site-means"] => medians(sites::layouts(view, false)[2].take().ok_or(NO_SITES)?),
             ["losses"] => medians(lost_sites::worst(&Sited::all(view)).ok_or("the run has no lost site")?),
             ["conflicts"] => medians(conflicts::layout(view)?),
-            ["capacity"] => {
-                (capacity::table(view, false).ok_or("the run has no capacities")?, Figures::Capacities)
-            }
+            ["capacity"] => (capacity::layout(view).ok_or("the run has no capacities")?, Figures::Capacities),
             ["ladder", cell] => (
                 ladder::layout(&run.manifest, view, cell)?,
                 Figures::Named { name: "metric of a system".to_owned(), statistic: "median" },

@@ -4,12 +4,15 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::View;
-use crate::analysis::capacity::Capacity;
 use crate::analysis::{
-    bases::with_setting, doubt::Doubt, objective::Objective, parameters::of_load, rows::order,
+    bases::with_setting,
+    doubt::Doubt,
+    objective::Objective,
+    order::words,
+    parameters::{of_load, options_in_words},
 };
 use crate::format::metrics::{DISK, FAILED, KEY_DISTRIBUTION};
-use crate::tables::capacity::{demands, median_in_words};
+use crate::tables::capacity::definition;
 use crate::tables::layout::Layout;
 use crate::{Cell, Validity};
 
@@ -63,16 +66,10 @@ impl Figures {
             Self::Ratios { base, has_intervals: true } => format!(
                 "Each number {is} the ratio to `{base}` in {rounds}, above its 95% CI, and has an asterisk if that excludes 1"
             ),
-            Self::Capacities => {
-                let found = view.capacities();
-                let median = median_in_words(found.iter().map(Capacity::rounds).max().unwrap_or_default());
-                let interval = if has_ranges {
-                    ", above an interval from the worst round's capacity to the best round's failed rate"
-                } else {
-                    ""
-                };
-                format!("Each capacity {is} the highest rate with {}: {median}{interval}", demands(found))
-            }
+            Self::Capacities => format!(
+                "Each capacity {is} {}; `at it` means at the highest rate that passed",
+                definition(view.capacities())
+            ),
             Self::Captioned => return origin.labelled(table.caption.clone()),
         };
         said + &end(table, view)
@@ -123,10 +120,12 @@ pub(super) fn rounds(view: &View<'_>) -> String {
 /// The second sentence: what all these rows share, and their verdicts. `link` leads to the rows of their run.
 pub(super) fn source(view: &View<'_>, link: &str) -> String {
     let verdicts = verdicts(view);
-    match &Vec::from_iter(loads(view).into_iter().chain(shared(view)).chain(disks(view)))[..] {
+    let options = Some(options_in_words(view.cells())).filter(|it| !it.is_empty());
+    let source = match &Vec::from_iter(loads(view).into_iter().chain(shared(view)).chain(disks(view)))[..] {
         [] => format!("In [the run]({link}), {verdicts}."),
         parts => format!("[The run]({link}) has {}, and {verdicts}.", listed(parts)),
-    }
+    };
+    source + &options.map(|options| format!("\nOptions: `{options}`.")).unwrap_or_default()
 }
 
 /// Such as `all 40 verdicts hold`.
@@ -149,7 +148,7 @@ pub(super) fn listed(parts: &[String]) -> String {
 
 fn loads(view: &View<'_>) -> Option<String> {
     let fixed = view.cells().filter(|cell| Objective::of(cell).is_none() && !cell.load.is_empty());
-    let loads = BTreeSet::from_iter(fixed.map(|cell| (order(&cell.load), format!("`{}`", cell.load))));
+    let loads = BTreeSet::from_iter(fixed.map(|cell| (words(&cell.load), format!("`{}`", cell.load))));
     match &Vec::from_iter(loads.into_iter().map(|it| it.1))[..] {
         [load] => Some(format!("the load {load}")),
         loads => (2..=LOADS_MAX).contains(&loads.len()).then(|| format!("the loads {}", listed(loads))),

@@ -10,7 +10,7 @@ use super::{BookError, CHARTS, Mode, Stale};
 use crate::View;
 use crate::analysis::view::pairs;
 use crate::analysis::{bases, objective::Objective};
-use crate::format::{files, latencies::Latencies, origin::Origin, run_dir::file_name, study::STUDIES};
+use crate::format::{files, origin::Origin, run_dir::file_name, study::STUDIES};
 use crate::{
     Run, RunError,
     charts::{self, sheet::Sheet},
@@ -54,7 +54,7 @@ pub(super) fn of_run(kind: &str, run: &Run) -> Result<Option<String>, RunError> 
     let sheet = Sheet::PAGE.of(&origin);
     Ok(match kind {
         "spread" => charts::spread::chart(view).draw(sheet),
-        "load" if has_curves(run) => charts::load::published(view, &Latencies::read(run)?),
+        "load" if has_curves(run) => charts::load::published(view),
         "regions" => charts::regions::draw(sheet, view),
         "ratios" => charts::overview::ratios(Sheet::FRONT.of(&origin), view),
         "latencies" => charts::overview::latencies(Sheet::FRONT.of(&origin), view),

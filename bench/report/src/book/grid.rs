@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::caption::Figures;
 use crate::View;
-use crate::analysis::{quantity::Quantity, rows::Row, rows::order, selection::is_named};
+use crate::analysis::{order::words, quantity::Quantity, rows::Row, selection::is_named};
 use crate::format::{metrics::SYSTEM, numbers::ABSENT};
 use crate::tables::{
     builder::{Table, ranged},
@@ -17,11 +17,13 @@ pub(super) fn layout(view: &View<'_>, parameter: &str, figure: &str) -> Result<(
     let fixed = view.fixed();
     let has_cells = view.cells().any(|cell| cell.place.cell != view.cells[0].place.cell);
     let mut lines: BTreeMap<String, BTreeMap<String, &Row<'_>>> = BTreeMap::new();
+    let mut positions = BTreeMap::new();
     for row in fixed {
         let place = &row.first.place;
         let Some((key, value)) = place.varied.iter().find(|(key, _)| is_named(key, parameter)) else {
             continue;
         };
+        positions.entry(value).or_insert(row.first.positions.get(key));
         let (cell, prefix) = (has_cells.then(|| place.cell.clone()), format!("{}.", row.first.system));
         let others = place
             .without(key)
@@ -31,7 +33,8 @@ pub(super) fn layout(view: &View<'_>, parameter: &str, figure: &str) -> Result<(
         let name = Vec::from_iter([format!("`{}`", row.first.system)].into_iter().chain(cell).chain(others));
         lines.entry(name.join(" ")).or_default().insert(value.clone(), row);
     }
-    let values = BTreeSet::from_iter(lines.values().flat_map(BTreeMap::keys).map(|it| (order(it), it)));
+    let values =
+        BTreeSet::from_iter(positions.iter().map(|(value, position)| ((*position, words(value)), *value)));
     if values.is_empty() {
         return Err(format!("no cell with a fixed load varies {parameter:?}"));
     }

@@ -74,7 +74,12 @@ pub(super) fn layout(view: &View<'_>, base: &str) -> Result<Layout, String> {
         })
         .titled(throughput, |it| it.saturated.marked(it.saturated.bare(THROUGHPUT)))
         .titled(&format!("÷ `{base}`"), Ranked::ratio)
-        .titled(&format!("capacity /s, {objective}"), Ranked::capacity)
+        .titled(&format!("capacity /s, {objective}"), |it| it.capacity().above(String::new()))
+        .if_known()
+        .titled(
+            if view.capacities().iter().any(Capacity::has_confidence) { "its 95% CI" } else { "its range" },
+            |it| number(it.capacity().detail),
+        )
         .if_known();
     for metric in [P50, P99] {
         let entry = |it: &Row<'_>| it.marked(it.bare(metric));
@@ -108,7 +113,7 @@ impl Ranked<'_> {
     fn capacity(&self) -> Entry {
         match &self.capacity {
             Some(found) if found.is_violated() => number(Verdict::Violated.name()),
-            Some(found) => found.entry().above(String::new()),
+            Some(found) => found.entry(),
             None => number(ABSENT),
         }
     }
@@ -141,14 +146,17 @@ mod tests {
         weak.iter_mut().for_each(|cell| cell.freshness.promise = Some("eventual".into()));
         let mut cells = [weak, measured("pbft", [1e3, 2.02e3]), measured("raft", [4e3, 8e3])].concat();
         let table = layout(&View::of(&cells), "raft").unwrap();
-        assert_eq!(table.row(0), ["`raft`", "linearizable", "6k", "1", "2k", "184 µs", "1.23 ms"]);
+        assert_eq!(
+            table.row(0),
+            ["`raft`", "linearizable", "6k", "1", "2.83k", "2k–4k", "184 µs", "1.23 ms"]
+        );
         assert_eq!(table.headings[2], "throughput /s", "64 outstanding requests need not saturate a system");
         assert_eq!(table.column(1), ["linearizable", "linearizable", "eventual"]);
         assert_eq!(table.column(3)[1], "0.25× (0.23–0.27)");
         assert!(!markdown::table(&table).contains("<br>") && table.caption.contains("at 500 operations"));
         cells.last_mut().unwrap().validity = Validity::Suspect;
         let table = layout(&View::of(&cells), "raft").unwrap();
-        assert!(table.row(0)[6] == "1.23 ms?" && table.caption.ends_with("a round is suspect."));
+        assert!(table.row(0)[7] == "1.23 ms?" && table.caption.ends_with("a round is suspect."));
     }
 
     #[test]

@@ -64,7 +64,7 @@ impl<'a> Repeats<'a> {
     pub(super) fn changes(&self) -> Layout {
         let figures: [(&str, Figure); 4] = [
             ("throughput", |it| it.saturated.value(THROUGHPUT)),
-            ("capacity", |it| it.capacity.as_ref()?.passed_per_s()),
+            ("capacity", |it| it.capacity.as_ref()?.per_s()),
             ("p50", |it| it.at_rate.as_ref()?.own_value(P50)),
             ("p99", |it| it.at_rate.as_ref()?.own_value(P99)),
         ];

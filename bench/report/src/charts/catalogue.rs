@@ -62,7 +62,7 @@ pub(crate) fn draw(view: &View<'_>, records: &Records, sheet: Sheet<'_>) -> Vec<
         all.extend(svg.map(|svg| Drawn { name: name.to_owned(), heading, svg }));
     };
     for (name, heading, quantile) in OVER_LOAD {
-        add(name, heading, load::chart(view, latencies, quantile).draw(sheet));
+        add(name, heading, load::chart(view, quantile).draw(sheet));
     }
     add("latency-over-throughput", OVER_THROUGHPUT, closed::chart(view).draw(sheet));
     for (parameter, chart) in sweep::charts(view) {
@@ -90,9 +90,7 @@ pub(crate) fn draw(view: &View<'_>, records: &Records, sheet: Sheet<'_>) -> Vec<
     add("stages", STAGES, stages::draw_on(sheet, &explained));
     add("components", COMPONENTS, components::draw_on(sheet, view));
     add("slowest-request", SLOWEST, course::chart(&explained, courses).draw(sheet));
-    if let Some(cell) = rate.or(view.cells().next().map(|cell| &cell.cell[..])) {
-        add("cost", COST, cost::draw_on(sheet, cell, view));
-    }
+    add("cost", COST, cost::draw_on(sheet, &short::plain(view)));
     all
 }
 

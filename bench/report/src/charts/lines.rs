@@ -54,10 +54,8 @@ pub(super) struct Line<'a> {
     pub place: Place,
     /// In the order of the parameter.
     pub points: Vec<Point<'a>>,
-    /// The measurement that shows the capacity, at which a larger dot is drawn.
+    /// Its capacity and the SLO, where a larger dot is drawn.
     pub marked: Option<(f64, f64)>,
-    /// Whether the points are quantiles of merged histograms, and not medians.
-    pub is_merged: bool,
 }
 
 /// The lines of these rows. `place` gives the name of a row's cell without the parameter, and the parameter; `figure` is what is drawn.
@@ -82,7 +80,9 @@ pub(super) fn lines<'a>(
             by_x.iter().filter_map(|(x, cells)| Point::of(f64::from_bits(*x), cells, &figure)).collect();
         Line { system, cell, place: shared.unwrap_or_default(), points, ..Line::default() }
     });
-    lines.filter(|line| line.points.len() >= POINTS_MIN).collect()
+    let mut lines = Vec::from_iter(lines.filter(|line| line.points.len() >= POINTS_MIN));
+    lines.sort_by_cached_key(|line| line.points[0].cells[0].order_at(&line.place));
+    lines
 }
 
 /// The same for a quantile, whose points show if pauses have set it.
@@ -192,10 +192,7 @@ pub(super) fn ys(lines: &[Line<'_>]) -> impl Iterator<Item = f64> {
 fn key(lines: &[Line<'_>], is_divided: bool) -> String {
     let has = |is: fn(Doubt) -> bool| lines.iter().flat_map(|line| &line.points).any(|it| is(it.doubt));
     let marks = [
-        Some(match lines.iter().any(|line| line.is_merged) {
-            true => "mark: all rounds merged; bar: range of the rounds",
-            false => "mark and bar: median and range",
-        }),
+        Some("mark and bar: median and range"),
         has(|it| it == Doubt::Suspect).then_some("hollow: a round is suspect"),
         has(|it| it == Doubt::Paused).then_some(PAUSED_KEY),
         has(|it| it > Doubt::Paused)

@@ -13,13 +13,12 @@ use crate::View;
 use crate::analysis::quantity::Quantity;
 use crate::analysis::{capacity::Capacity, doubt::Doubt, objective::Objective};
 use crate::format::{
-    latencies::{Latencies, Times},
     metrics::OFFERED,
     numbers::{ABSENT, count, nanoseconds},
 };
+use crate::spread::Spread;
 use crate::tables::layout::{Entry, Layout, number};
 use crate::tables::{builder::Table, capacity::failures};
-use crate::{Cell, spread::Spread};
 
 /// Tables and axes end at this latency: the system did not keep up, so they depend on the duration of the measurement.
 const LATENCY_NS_MAX: f64 = 1e9;
@@ -76,9 +75,9 @@ fn pass_despite_median(capacity: &Capacity<'_>, point: &Point<'_>) -> Option<Str
         .then(|| format!("passed with {}", nanoseconds(passed_ns)))
 }
 
-/// The lines of a chart. Listed rates are preferred to those of searches, which differ from round to round. In a run of several
-/// rounds, a rate of a single one is left out.
-fn curves<'a>(view: &'a View<'a>, latencies: &Latencies, quantile: &Quantity) -> Vec<Line<'a>> {
+/// The lines of a chart, with the medians of the rounds as in the tables. Listed rates are preferred to those of searches, which differ
+/// from round to round. In a run of several rounds, a rate of a single one is left out.
+fn curves<'a>(view: &'a View<'a>, quantile: &Quantity) -> Vec<Line<'a>> {
     let is_searched = |line: &Line<'_>| Objective::of(line.points[0].cells[0]).is_some();
     let mut lines = lines(view, quantile);
     if !lines.iter().all(is_searched) {
@@ -87,13 +86,13 @@ fn curves<'a>(view: &'a View<'a>, latencies: &Latencies, quantile: &Quantity) ->
     let has_rounds = view.cells().any(|cell| cell.round != view.cells[0].round);
     for line in &mut lines {
         line.points.retain(|it| !has_rounds || it.cells.iter().any(|cell| cell.round != it.cells[0].round));
-        for point in &mut line.points {
-            let merged = latencies.merged(&point.cells, Times::Responses);
-            let merged = merged.map(|response_ns| Cell { response_ns, ..point.cells[0].clone() });
-            if let Some(ns) = merged.and_then(|merged| quantile.independent(&merged)) {
-                point.doubt = Doubt::of(&point.cells).max(Doubt::of_merged(quantile, &point.cells, ns));
-                (point.y.median, line.is_merged) = (ns, true);
-            }
+        // A search measures a low rate mostly in its slow rounds, so the median of those would contradict the capacity of all.
+        if let Some(capacity) =
+            capacity(view.capacities(), line).filter(|it| it.objective.quantile() == quantile.stem())
+        {
+            let (limit_ns, per_s) = (capacity.objective.limit_ns() as f64, capacity.per_s().unwrap_or(0.0));
+            let kept_per_s = line.points.iter().find(|it| it.y.median <= limit_ns).map_or(0.0, |it| it.x);
+            line.points.retain(|it| it.y.median <= limit_ns || !(kept_per_s..=per_s).contains(&it.x));
         }
     }
     lines.retain(|line| line.points.len() >= lines::POINTS_MIN);
@@ -101,11 +100,11 @@ fn curves<'a>(view: &'a View<'a>, latencies: &Latencies, quantile: &Quantity) ->
 }
 
 /// The p99 for the book. A few systems share one figure, with the medians of their rounds as in its tables.
-pub(crate) fn published(view: &View<'_>, latencies: &Latencies) -> Option<String> {
-    let lines = curves(view, &Latencies::default(), Quantity::P99);
+pub(crate) fn published(view: &View<'_>) -> Option<String> {
+    let lines = curves(view, Quantity::P99);
     let systems = BTreeSet::from_iter(lines.iter().map(|line| line.system));
     if systems.len() != lines.len() || !(1..=LABELLED_MAX).contains(&lines.len()) {
-        return chart(view, latencies, Quantity::P99).on_page(view);
+        return chart(view, Quantity::P99).on_page(view);
     }
     let objective = view.cells().find_map(Objective::of).filter(|it| it.quantile() == Quantity::P99.stem());
     let limit_ns = objective.map(|it| it.limit_ns() as f64);
@@ -142,27 +141,34 @@ fn full_from_per_s(lines: &[Line<'_>]) -> Option<f64> {
     from_per_s
 }
 
-pub(crate) fn chart(view: &View<'_>, latencies: &Latencies, quantile: &Quantity) -> Chart {
-    let mut lines = curves(view, latencies, quantile);
+pub(crate) fn chart(view: &View<'_>, quantile: &Quantity) -> Chart {
+    let mut lines = curves(view, quantile);
     if lines.is_empty() {
         return Chart::default();
     }
     let capacities = view.capacities();
     for line in &mut lines {
-        let passed_per_s = capacity(capacities, line).and_then(Capacity::passed_per_s);
-        line.marked = line.points.iter().find(|it| Some(it.x) == passed_per_s).map(|it| (it.x, it.y.median));
+        let own = capacity(capacities, line).filter(|it| it.objective.quantile() == quantile.stem());
+        line.marked = own.and_then(|it| Some((it.estimate()?.value.exp(), it.objective.limit_ns() as f64)));
     }
     let objective = capacities.iter().find(|capacity| capacity.cell == lines[0].cell).map(|it| it.objective);
     let objective = objective.filter(|objective| objective.quantile() == quantile.stem());
     let limit_ns = objective.map(|objective| objective.limit_ns() as f64);
-    let x = Axis::logarithmic("operations offered per second", count, lines::xs(&lines));
+    let rates = lines::xs(&lines).chain(lines.iter().filter_map(|line| Some(line.marked?.0)));
+    let x = Axis::logarithmic("operations offered per second", count, rates);
     let title = format!("{} response time", quantile.stem());
     let y = Axis::logarithmic(
         title,
         nanoseconds,
         lines::ys(&lines).map(|ns| ns.min(LATENCY_NS_MAX)).chain(limit_ns),
     );
-    lines::chart(&[(lines, y)], &x, limit_ns)
+    let chart = lines::chart(&[(lines, y)], &x, limit_ns);
+    let omission = if limit_ns.is_some() {
+        "; left out: rates below the capacity that only its slow windows missed"
+    } else {
+        ""
+    };
+    Chart { key: chart.key + omission, ..chart }
 }
 
 /// The line of each system and cell whose rates vary.
@@ -178,11 +184,11 @@ fn lines<'a>(view: &View<'a>, quantile: &Quantity) -> Vec<Line<'a>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Validity;
-    use crate::testing::{cell_of, constant, latencies, searched};
+    use crate::testing::{cell_of, constant, searched};
+    use crate::{Cell, Validity};
 
     fn draw(cells: &[Cell], quantile: &Quantity) -> Option<String> {
-        chart(&View::of(cells), &Latencies::default(), quantile).draw(Sheet::PAGE)
+        chart(&View::of(cells), quantile).draw(Sheet::PAGE)
     }
 
     fn at(system: &str, rate_per_s: f64) -> Cell {
@@ -202,17 +208,28 @@ mod tests {
     }
 
     #[test]
-    fn a_point_has_the_merged_quantile_and_the_range_of_several_rounds() {
+    fn a_point_has_the_median_and_the_range_of_several_rounds() {
         let round = |round, per_s, ms| Cell { round, response_ns: constant(ms, 10_000), ..at("raft", per_s) };
         let rounds =
             |rate_per_s| [round(1, rate_per_s, 2), round(2, rate_per_s, 40), round(3, rate_per_s, 1)];
         let cells = [&rounds(1_000.0)[..], &rounds(2_000.0), &[round(1, 4_000.0, 3)]].concat();
-        let records: Vec<crate::LatencyRecord> = cells.iter().flat_map(latencies).collect();
         let view = View::of(&cells);
-        let points = &curves(&view, &Latencies::of(&records), Quantity::P99)[0].points;
+        let points = &curves(&view, Quantity::P99)[0].points;
         assert_eq!(points.len(), 2, "the rate of a single round is left out");
         let y = points[0].y;
-        assert_eq!([y.min, y.median, y.max].map(|ns| (ns / 1e6).round()), [1.0, 40.0, 40.0]);
+        assert_eq!([y.min, y.median, y.max].map(|ns| (ns / 1e6).round()), [1.0, 2.0, 40.0]);
+    }
+
+    #[test]
+    fn the_curve_of_a_search_keeps_the_slo_up_to_the_capacity_of_the_table() {
+        let windows = [(1e3, 1), (2e3, 200), (2e3, 2), (4e3, 3), (4.84e3, 900)];
+        let cells = windows.map(|(rate, ms)| searched(rate, ms));
+        let view = View::of(&cells);
+        let line = curves(&view, Quantity::P99).remove(0);
+        assert_eq!(Vec::from_iter(line.points.iter().map(|it| it.x)), [1e3, 4e3, 4.84e3]);
+        let figure = chart(&view, Quantity::P99).figures.remove(0);
+        let large = figure.plots[0].1.iter().flat_map(|it| &it.marks).max_by_key(|it| it.radius).unwrap();
+        assert_eq!(Some(large.at), view.capacities()[0].per_s().zip(Some(10e6)));
     }
 
     #[test]
@@ -233,7 +250,7 @@ mod tests {
     fn the_book_names_equal_lines_at_their_ends_one_below_the_other() {
         let systems = ["abd", "gossip", "multi-paxos", "pbft", "raft"];
         let cells = systems.map(|system| [1e3, 4e3].map(|rate| at(system, rate))).concat();
-        let svg = published(&View::of(&cells), &Latencies::default()).unwrap();
+        let svg = published(&View::of(&cells)).unwrap();
         let place = |system: &str| {
             let before = svg.split_once(&format!(">\n{system}\n")).unwrap().0.rsplit_once("<text").unwrap().1;
             let numbers = Vec::from_iter(before.split('"').filter_map(|it| it.parse::<i32>().ok()));

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::View;
 use crate::analysis::configurations::{Configuration, Relation, configurations};
-use crate::analysis::{doubt::Doubt, quantity::Quantity};
+use crate::analysis::{capacity::Capacity, doubt::Doubt, quantity::Quantity};
 use crate::format::{
     metrics::{P50, P99},
     numbers::{count, nanoseconds, ratio},
@@ -50,9 +50,11 @@ pub(crate) fn ratios(sheet: Sheet<'_>, view: &View<'_>) -> Option<String> {
         let spans = spans(&all, |it| {
             let capacity = it.capacity.as_ref()?;
             let line = capacity.estimate().map(|it| (it.interval.start().exp(), it.interval.end().exp()));
-            Some((Some(capacity.estimated_per_s()), line, capacity.estimated_entry().value))
+            Some((capacity.per_s(), line, capacity.entry().value))
         });
-        bars(sheet, "Capacity in ops/s, with 95% CI", count, &spans)
+        let interval =
+            if view.capacities().iter().any(Capacity::has_confidence) { "95% CI" } else { "range" };
+        bars(sheet, &format!("Capacity in ops/s, with {interval}"), count, &spans)
     };
     of_ratios(Quantity::THROUGHPUT, "Throughput")
         .or_else(of_capacities)

@@ -12,7 +12,6 @@ use super::{
     sheet::Look,
 };
 use crate::View;
-use crate::analysis::rows::order;
 use crate::format::numbers::{count, nanoseconds};
 use crate::{Cell, Slice, spread::Spread};
 
@@ -91,7 +90,7 @@ fn figures<'a>(view: &'a View<'a>, slices: &'a [Slice]) -> Vec<Figure<'a>> {
         return Vec::new();
     }
     let mut figures: Vec<Figure<'a>> = by_cell.into_iter().map(figure).filter(|it| it.end_s > 0.0).collect();
-    figures.sort_by_cached_key(|figure| order(figure.cell));
+    figures.sort_by_cached_key(|figure| figure.rows.first().map(|it| it.order()));
     figures
 }
 

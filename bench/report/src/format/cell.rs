@@ -26,6 +26,7 @@ use crate::format::{
     pauses::Pauses,
     prediction::{self, Prediction},
     profile::OfRole,
+    slo::SloTerm,
     tail::{Cause, Tail},
     turn::{Totals, Turn},
 };
@@ -39,6 +40,9 @@ pub const UNKNOWN_DURABILITY: (&str, &str) = ("durability", durability::UNKNOWN)
 
 /// The switch of a row whose replicas lead in turn, with its value.
 pub const ROTATING_ROLES: (&str, &str) = ("roles", "rotating");
+
+/// The counter of the tries that got no lock.
+pub const FAILED_TRIES_COUNTER: &str = "failed_tries";
 
 /// Ends an open loop whose operations have equal distances.
 const CONSTANT: &str = "/constant";
@@ -261,6 +265,18 @@ pub struct Cell {
     /// Empty unless the row is profiled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub profile: Vec<OfRole>,
+    /// The share of the answered reads that found no value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub empty_reads_share: Option<f64>,
+    /// The share of the answered compare-and-sets that wrote nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_swaps_share: Option<f64>,
+    /// The position of each varied value in the list of its parameter.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub positions: BTreeMap<String, u32>,
+    /// The terms of its SLO.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub slo: Vec<SloTerm>,
     /// When the host machines stood still.
     #[serde(flatten)]
     pub pauses: Pauses,
@@ -291,6 +307,18 @@ impl Cell {
     pub(crate) fn series(&self) -> Option<String> {
         let spacing = if self.load.ends_with(CONSTANT) { CONSTANT } else { "" };
         Some(self.place.without_rate()?.name("") + spacing)
+    }
+
+    /// Whether it has the same parameters as another row, apart from the load and the faults.
+    pub(crate) fn differs_only_in_load(&self, other: &Self) -> bool {
+        let parameters = |it: &Self| {
+            let mut switches = it.switches.clone();
+            switches.remove(OBJECTIVE);
+            let requests =
+                (it.value_bytes, it.read_fraction, it.keys, it.key_distribution.clone(), it.connections);
+            (requests, it.replicas, it.durability, switches)
+        };
+        parameters(self) == parameters(other)
     }
 
     /// Gives it these turns, and their totals.

@@ -12,14 +12,19 @@ use super::run_dir::{at, json_error, read_if_exists};
 use crate::{Machine, Run, RunError};
 
 const CONDITIONS_FILE: &str = "conditions.json";
+/// The whole model of a prediction.
+pub const CLUSTER_FILE: &str = "cluster.toml";
 /// An fdatasync faster than this did not reach a disk.
 pub const SYNC_NS_MIN: u64 = 15_000;
 
 /// The findings, by the name of the host machine.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Conditions {
     /// Those with replicas or load generators.
     pub hosts: BTreeMap<String, Probed>,
+    /// The `cluster.toml` that a prediction has instead; empty for a measured run.
+    #[serde(skip)]
+    pub cluster: toml::Table,
 }
 
 /// The findings on one host machine; `None` where a probe has failed.
@@ -66,14 +71,25 @@ impl Conditions {
 
     /// Those of a run whose files `read` returns; none if it has no such file.
     pub fn of_contents(read: &dyn Fn(&str) -> std::io::Result<Vec<u8>>) -> Self {
-        read(CONDITIONS_FILE).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
+        let probed = read(CONDITIONS_FILE).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        let cluster = read(CLUSTER_FILE).ok().and_then(|bytes| toml::from_slice(&bytes).ok());
+        Self { cluster: cluster.unwrap_or_default(), ..probed.unwrap_or_default() }
     }
 
     /// Those of the run in a folder; none if it has no such file.
     pub fn read(dir: &Path) -> Result<Self, RunError> {
-        let path = dir.join(CONDITIONS_FILE);
-        let bytes = if dir.is_dir() { read_if_exists(&path)? } else { None };
-        bytes.map_or(Ok(Self::default()), |bytes| serde_json::from_slice(&bytes).map_err(json_error(&path)))
+        let (mut own, path, of_cluster) =
+            (Self::default(), dir.join(CONDITIONS_FILE), dir.join(CLUSTER_FILE));
+        if !dir.is_dir() {
+            return Ok(own);
+        }
+        if let Some(bytes) = read_if_exists(&path)? {
+            own = serde_json::from_slice(&bytes).map_err(json_error(&path))?;
+        }
+        if let Some(bytes) = read_if_exists(&of_cluster)? {
+            own.cluster = toml::from_slice(&bytes).map_err(std::io::Error::other).map_err(at(&of_cluster))?;
+        }
+        Ok(own)
     }
 }
 

@@ -58,6 +58,9 @@ pub enum CostsError {
     /// The name of the row.
     #[error("the table has two rows for {0}: write it again with scripts/costs.sh")]
     Twice(String),
+    /// The name of the row.
+    #[error("a cost of {0} is negative or no number: write the table again with scripts/costs.sh")]
+    NoCost(String),
 }
 
 impl CostRow {
@@ -72,6 +75,17 @@ impl CostRow {
                 return Err(CostsError::Format(format));
             }
             let row: Self = record.deserialize(Some(&headers))?;
+            let per_op = [
+                row.messages_per_op,
+                row.bytes_per_op,
+                row.fsyncs_per_op,
+                row.record_bytes_per_op,
+                row.signatures_per_op,
+                row.allocations_per_op,
+            ];
+            if per_op.iter().any(|cost| !(0.0..f64::INFINITY).contains(cost)) {
+                return Err(CostsError::NoCost(row.name()));
+            }
             if rows.iter().any(|earlier| earlier.is_same_case(&row)) {
                 return Err(CostsError::Twice(row.name()));
             }

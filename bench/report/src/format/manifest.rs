@@ -10,7 +10,7 @@ use crate::format::numbers::bytes;
 use crate::{Cell, Limits, Validity};
 
 /// Version of the file format.
-pub const FORMAT: u32 = 14;
+pub const FORMAT: u32 = 15;
 /// The plan's name if flags describe the cells.
 pub const FLAGS: &str = "command-line";
 
@@ -66,6 +66,12 @@ pub struct Manifest {
     /// The meaning of each counter that a protocol declares, by system and name. Each name has a column `counter.NAME`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub counters: BTreeMap<String, BTreeMap<String, String>>,
+    /// The round trip in milliseconds between each two emulated sites that were used, by the name of their matrix. Formats before 15 lack it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub round_trips_ms: BTreeMap<String, BTreeMap<String, f64>>,
+    /// The lines of a cluster file that describe each emulated disk which was named by a cluster. Formats before 15 lack it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub disks: BTreeMap<String, String>,
     /// Number of rows by verdict, validity and reason.
     pub summary: Summary,
     /// What the run said about conditions that change its numbers, and about parts that it left out.

@@ -196,6 +196,11 @@ metrics! {
     // Format 14.
     BY_SIZE = stored("by_size", Text, "a JSON array with an object for each part of a mix of value sizes: `smallest_bytes`, `largest_bytes`, the planned `share`, and the quantiles `response_ns`").json();
     PROFILE = stored("profile", Text, "a JSON array with an object for each `role` of a profiled row, whose `us_per_op` has the sampled CPU time of each component").json();
+    // Format 15.
+    EMPTY_READS = stored("empty_reads_share", Share, "reads that found no value, among the answered reads").shown("empty\nreads");
+    FAILED_SWAPS = stored("failed_swaps_share", Share, "compare-and-sets that met another value and wrote nothing, among the answered ones").shown("failed\nswaps");
+    POSITIONS = stored("positions", Text, "a JSON object with the position of each varied value in its list, from 0").json();
+    SLO = stored("slo", Text, "a JSON array with an object for each `term` of `--slo`: its `figure`, its `bound`, whether that `is_lower_bound`, the `value` that was held against it, and whether it `is_met`").json();
 }
 
 metrics! {
@@ -215,6 +220,7 @@ metrics! {
     ERROR_P99 = ERROR.part("p99", "error\np99");
     ERROR_MAX = ERROR.part("max", "error\nmax");
     OPERATIONS = THROUGHPUT.shown("ops/s");
+    FAILED_TRIES = derived("failed_tries_share", Share, "tries that got no lock, among the answered ones", "failed\ntries");
     RANK = derived("rank", Count, "the place among the systems of the cell; `=` marks a shared one", "rank");
     FAILED = derived("failed", Count, "operations that were refused, never sent or left with an unknown outcome, in all rounds", "failed");
     GUARANTEE = derived("guarantee", Text, "`strong` means linearizable; `eventual` means that reads may be stale", "guarantee");
@@ -231,11 +237,11 @@ metrics! {
     FSYNCS_RATIO = FSYNCS.shown("fsyncs/op");
     MESSAGES_RATIO = MESSAGES.shown("messages/op");
     // Capacity.
-    CAPACITY = derived("capacity", PerSecond, "the highest rate that keeps the SLO; `≥` if the host or the load generator could not show more", "capacity\n/s");
+    CAPACITY = derived("capacity", PerSecond, "the estimate of the highest rate that keeps the SLO; `≥` if the host or the load generator could not show more", "capacity\n/s");
     CAPACITY_RATIO = CAPACITY.shown("capacity");
-    FIRST_CAPACITY = derived("first_capacity", PerSecond, "the capacity that the first round found, on which the overload is based", "first capacity\n/s");
+    FIRST_CAPACITY = derived("first_capacity", PerSecond, "the highest rate that passed in a round, on which its overload is based", "first capacity\n/s");
     OBSTACLE = derived("obstacle", Text, "why the next rate failed", "beyond it");
-    OVERLOAD = derived("overload", Number, "the throughput under 1.5 times the first round's capacity, relative to that capacity", "over-\nload");
+    OVERLOAD = derived("overload", Number, "the throughput under 1.5 times the highest rate that passed in the same round, relative to that rate", "over-\nload");
     DRAINED = derived("drained", Nanoseconds, "from the end of an overload until the backlog was at most twice its p90 before", "drained\nafter");
     // Faults.
     FAULT = derived("fault", Text, "kind of the fault", "fault");

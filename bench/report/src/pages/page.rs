@@ -181,6 +181,7 @@ fn main_charts(view: &View<'_>, charts: &mut Vec<Drawn>, sheet: Sheet<'_>) -> Ve
     } else {
         main.extend(take(catalogue::OVER_THROUGHPUT));
         main.extend(overview::ratios(sheet, plain));
+        main.extend(take(catalogue::COST));
         main.extend(overview::latencies(sheet, plain));
     }
     main.extend(take(catalogue::COMPONENTS));
@@ -188,13 +189,8 @@ fn main_charts(view: &View<'_>, charts: &mut Vec<Drawn>, sheet: Sheet<'_>) -> Ve
     main
 }
 
-fn folded(heading: &str, content: &str) -> String {
+pub(crate) fn folded(heading: &str, content: &str) -> String {
     format!("<details><summary><h2>{}</h2></summary>\n{}</details>\n", Escaped(heading), wide(content))
-}
-
-/// A heading, and content that is HTML.
-pub(crate) fn part(heading: &str, content: &str) -> String {
-    format!("<h2>{}</h2>\n{}", Escaped(heading), wide(content))
 }
 
 /// Content that may scroll sideways.

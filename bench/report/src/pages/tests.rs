@@ -6,7 +6,7 @@ mod turns;
 use std::{fs, path::Path};
 
 use crate::View;
-use crate::analysis::comparison::within;
+use crate::analysis::comparison::compare;
 use crate::analysis::quantity::Quantity;
 use crate::analysis::selection::select;
 use crate::format::by_site::{AtSite, SiteLoss};
@@ -164,7 +164,7 @@ fn a_predicted_cell_keeps_its_name_in_every_output() {
         let run = Run::read_all(&root.path("results")).unwrap().remove(0);
         let mut files = export(&select(run.clone(), &[]).unwrap(), &root.path("out")).unwrap();
         files.push(write_page(&run).unwrap());
-        let compared = within(&run, &run, None).unwrap();
+        let compared = compare(&run, &run).unwrap();
         let stored = [Stored {
             commit: String::new(),
             is_cut_off: false,
@@ -226,10 +226,10 @@ fn a_comparison_pairs_the_rows_and_says_which_side_is_predicted() {
     for (before, words) in
         [(sample_run(), "measured"), (all_predicted(sample_run(), "cloud"), "predicted on cluster cloud")]
     {
-        let compared = within(&run(before), &after, None).unwrap();
+        let compared = compare(&run(before), &after).unwrap();
         // Only predictions have the use of the main loop, one figure for each replica of the four systems.
         let unpaired = if words == "measured" { 4 * 7 } else { 0 };
-        assert_eq!(compared.figures.len() + unpaired, within(&after, &after, None).unwrap().figures.len());
+        assert_eq!(compared.figures.len() + unpaired, compare(&after, &after).unwrap().figures.len());
         let json = json(&compared);
         assert!(
             json["origins"]["after"]["cluster"] == "lan"

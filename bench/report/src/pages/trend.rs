@@ -1,7 +1,7 @@
 //! The courses of a plan's figures over the commits that stored its runs: in words, as JSON and as a page.
 
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
+mod overview;
+
 use std::path::Path;
 
 use qlab_input::text::Escaped;
@@ -9,9 +9,8 @@ use serde_json::{Value, json};
 
 use crate::analysis::{
     differences::{Setup, differences},
-    quantity::{Nature, Quantity},
+    quantity::Quantity,
     ratios::{FLOOR, floor_of},
-    rows::order,
     trend::{Courses, Key, Move, Point},
 };
 use crate::format::conditions::Conditions;
@@ -199,12 +198,11 @@ impl<'a> Trend<'a> {
     pub fn text(&self, width: Option<u16>, has_all: bool) -> String {
         let answer = paragraph(&self.answer(), width) + "\n";
         if !has_all {
-            let key = "The course has the medians of the runs, from 0. ! marks a change that the host does not explain. \
-                       --all shows every metric.";
-            return answer
-                + &render(&self.by_system().labelled(&self.origin()), width)
-                + "\n"
-                + &paragraph(key, width);
+            let key = "÷: divided by the baseline of the same run. A course begins at 0. \
+                       ! marks a change that the host does not explain. --all shows every metric.";
+            let tables =
+                self.by_system().into_iter().map(|it| render(&it.labelled(&self.origin()), width) + "\n");
+            return answer + &String::from_iter(tables) + &paragraph(key, width);
         }
         let courses = self.shown();
         let table = |of_cell: &[Course<'_>]| {
@@ -213,45 +211,11 @@ impl<'a> Trend<'a> {
         let key = format!(
             "The course has the medians of the last {SHOWN_RUNS_MAX} runs, from 0, with a gap where parameters changed. Changes are the \
              last {SHOWN_CHANGES_MAX} that qlab compare shows, each with its commit, or a drift with its first and last commit. ! marks a change \
-             that the host does not explain; for speeds, it is that of the ratio to a base, usually the baseline."
+             that the host does not explain, and ÷ that of a ratio to a base, usually the baseline."
         );
         answer
             + &String::from_iter(courses.chunk_by(|(a, _), (b, _)| a.0 == b.0).map(table))
             + &paragraph(&key, width)
-    }
-
-    /// For each system, the figure with its latest change of its own, or else its main one, on the newest kind of host machine.
-    fn by_system(&self) -> Layout {
-        let mut courses = self.shown();
-        courses.sort_by_cached_key(|((.., quantity), course)| {
-            let moves =
-                course.iter().filter_map(|it| it.step.or(it.drift).map(|change| (change.is_own, it.run)));
-            (
-                Reverse(moves.max()),
-                Reverse(course[course.len() - 1].run),
-                quantity.nature() != Nature::Speed,
-                quantity.clone(),
-            )
-        });
-        let mut systems = BTreeSet::new();
-        courses.retain(|((_, system, _), _)| systems.insert(system));
-        let alike = |course: &'_ [Point]| {
-            let last = course[course.len() - 1].run;
-            self.machines
-                .iter()
-                .map(|(runs, _)| &runs[..])
-                .find(|runs| runs.contains(&last))
-                .unwrap_or_default()
-        };
-        Table::of(&courses)
-            .titled("system", |((_, system, _), _)| word(system))
-            .titled("figure", |((.., figure), _)| word(figure.name_of_median()))
-            .titled("cell", |((cell, ..), _)| word(cell))
-            .titled("course", |(_, course)| word(line(&on_machine(alike(course), course))))
-            .titled("last change", |(_, course)| {
-                word(course.iter().flat_map(|point| self.changes(point)).last().unwrap_or_default())
-            })
-            .layout(String::new())
     }
 
     /// A row for each figure on each host machine.
@@ -263,9 +227,9 @@ impl<'a> Trend<'a> {
         Table::of(&rows)
             .titled("system", |(system, ..)| word(*system))
             .titled("figure", |(.., figure, _)| word(figure.name_of_median()))
-            .titled("first", |(.., figure, points)| number(figure.form()(points[0].median)))
-            .titled("last", |(.., figure, points)| number(figure.form()(points[points.len() - 1].median)))
-            .titled("course", |(.., all)| word(line(all)))
+            .titled("first", |(.., figure, points)| number(figure.form()(points[0].value)))
+            .titled("last", |(.., figure, points)| number(figure.form()(points[points.len() - 1].value)))
+            .titled("course", |(.., all)| word(line(all, |it| it.value)))
             .titled("changes", |(.., points)| {
                 let changes = Vec::from_iter(points.iter().flat_map(|point| self.changes(point)));
                 word(changes[changes.len().saturating_sub(SHOWN_CHANGES_MAX)..].join(" "))
@@ -282,7 +246,8 @@ impl<'a> Trend<'a> {
                 f64::INFINITY => "from-0".to_owned(),
                 value => format!("{:+.0}%", 100.0 * value.exp_m1()),
             };
-            format!("{}:{size}{}", self.commit(point.run), if it.is_own { "!" } else { "" })
+            let (ratio, own) = (if it.is_relative { "÷" } else { "" }, if it.is_own { "!" } else { "" });
+            format!("{}:{ratio}{size}{own}", self.commit(point.run))
         };
         let drift = point.drift.map(|it| format!("{}..{}", self.commit(it.since), word(it)));
         point.step.map(word).into_iter().chain(drift)
@@ -300,7 +265,8 @@ impl<'a> Trend<'a> {
                 "is_cut_off": is_cut_off,
                 "run": run.manifest.run,
                 "machine_key": run.manifest.machine_key,
-                "value": point.median,
+                "value": point.value,
+                "ratio": point.ratio,
                 "change": point.step.map(|it| it.value.exp_m1()),
                 "is_relative": point.step.is_some_and(|it| it.is_relative),
                 "result": point.step.map(result),
@@ -323,18 +289,20 @@ impl<'a> Trend<'a> {
         })
     }
 
-    /// Writes a page with a chart for each cell. It replaces only an earlier one.
+    /// Writes a page with the primary metrics, and a folded chart for each cell. It replaces only an earlier one.
     pub fn write_page(&self, path: &Path) -> Result<(), PageError> {
         let title = format!("Trend of {}", self.plan);
         let mut text =
             format!("<h1>{}</h1>\n<p class=\"answer\">{}</p>\n", Escaped(&title), Escaped(&self.answer()));
+        text.extend(self.throughputs().map(|it| page::wide(&page::table(&it, &self.origin()))));
+        text.extend(self.primary_chart().draw(Sheet::PAGE.of(&self.origin())).map(|svg| page::wide(&svg)));
         for of_cell in self.shown().chunk_by(|(a, _), (b, _)| a.0 == b.0) {
             let figures =
                 of_cell.iter().map(|((_, system, quantity), course)| self.figure(system, quantity, course));
             let key = "large and hollow: a change, or the end of a drift; large and filled: one beyond the baseline's; a gap: other parameters";
             let svg = Chart { figures: figures.collect(), key: key.to_owned() }
                 .draw(Sheet::PAGE.of(&self.origin()));
-            text += &page::part(
+            text += &page::folded(
                 &of_cell[0].0.0,
                 &(svg.unwrap_or_default() + &page::table(&self.layout(of_cell), &self.origin())),
             );
@@ -343,7 +311,7 @@ impl<'a> Trend<'a> {
     }
 
     fn figure(&self, system: &str, quantity: &Quantity, course: &[Point]) -> Figure {
-        let place = |point: &Point| (point.run as f64, point.median);
+        let place = |point: &Point| (point.run as f64, point.value);
         let of_machine = |(machine, (runs, name)): (usize, &(Vec<usize>, String))| {
             let points = on_machine(runs, course);
             let lines = points
@@ -360,19 +328,22 @@ impl<'a> Trend<'a> {
                 ..series
             })
         };
-        let labels = (0..self.stored.len()).map(|run| (run as f64, self.commit(run))).collect();
-        let x = Axis::linear("commit", |_| String::new(), -0.5..self.stored.len() as f64 - 0.5);
         let y = Axis::from_zero(
             quantity.name_of_median(),
             quantity.form(),
-            course.iter().map(|point| point.median),
+            course.iter().map(|point| point.value),
         );
         Figure::new(
             system,
-            x.labelled(labels),
+            self.commits(),
             y,
             self.machines.iter().enumerate().filter_map(of_machine).collect(),
         )
+    }
+
+    fn commits(&self) -> Axis {
+        let labels = (0..self.stored.len()).map(|run| (run as f64, self.commit(run))).collect();
+        Axis::linear("commit", |_| String::new(), -0.5..self.stored.len() as f64 - 0.5).labelled(labels)
     }
 
     /// Predictions have a plan name for each cluster, so all runs have the origin of the newest.
@@ -382,7 +353,7 @@ impl<'a> Trend<'a> {
 
     fn ordered(&self) -> Vec<Course<'_>> {
         let mut courses = Vec::from_iter(&self.courses.points);
-        courses.sort_by_cached_key(|((cell, ..), _)| order(cell));
+        courses.sort_by_cached_key(|((cell, ..), _)| self.courses.orders.get(cell));
         courses
     }
 
@@ -391,7 +362,7 @@ impl<'a> Trend<'a> {
         let mut courses = self.ordered();
         courses.retain(|((.., quantity), course)| {
             course.iter().any(|it| {
-                (quantity.is_tested() || quantity.is_single()) && it.median > 0.0
+                (quantity.is_tested() || quantity.is_of_overload()) && it.value > 0.0
                     || it.step.or(it.drift).is_some()
             })
         });
@@ -408,11 +379,11 @@ impl<'a> Trend<'a> {
 }
 
 /// A character for each of the latest points, as high as its share of the highest.
-fn line(points: &[&Point]) -> String {
+fn line(points: &[&Point], value: impl Fn(&Point) -> f64) -> String {
     let points = &points[points.len().saturating_sub(SHOWN_RUNS_MAX)..];
-    let highest = points.iter().map(|point| point.median).fold(0.0, f64::max);
+    let highest = points.iter().map(|point| value(point)).fold(0.0, f64::max);
     let level =
-        |point: &&Point| LEVELS[(point.median / highest * (LEVELS.len() - 1) as f64).round() as usize];
+        |point: &&Point| LEVELS[(value(point) / highest * (LEVELS.len() - 1) as f64).round() as usize];
     let pieces =
         points.chunk_by(|_, next| next.continues).map(|piece| String::from_iter(piece.iter().map(level)));
     Vec::from_iter(pieces).join(" ")
@@ -462,12 +433,17 @@ mod tests {
         let stored = stored(&runs);
         let trend = Trend::of("floor", &stored, false);
         let shown = |row| trend.layout(&trend.shown()).row(row)[..6].join(" | ");
-        assert_eq!(shown(0), "raft | throughput | 50 | 50 | ▅▅█▅ | c4:+100% c5:-50%!");
+        assert_eq!(shown(0), "raft | throughput | 50 | 50 | ▅▅█▅ | c4:+100% c5:÷-50%!");
         assert_eq!(shown(1), "raft | throughput | 5 | 5 | █ | ");
         assert_eq!(trend.answer(), "floor has 5 stored runs; changes of metrics: 3, the last in commit c5.");
         let page = tempfile::NamedTempFile::new().unwrap();
         trend.write_page(page.path()).unwrap();
-        assert_eq!(std::fs::read_to_string(page.path()).unwrap().matches(" r=\"6\"").count(), 3);
+        let page = std::fs::read_to_string(page.path()).unwrap();
+        let (top, folded) = page.split_once("<details>").unwrap();
+        assert_eq!([top, folded].map(|it| it.matches(" r=\"6\"").count()), [1, 3]);
+        assert!(top.contains("throughput ÷ baseline") && top.contains("<td class=\"number\">0.25×"), "{top}");
+        let table = trend.throughputs().unwrap();
+        assert_eq!(table.row(1), ["raft", "50", "50", "0.50×", "0.25×", "███▅", "c5:÷-50%!"]);
     }
 
     #[test]

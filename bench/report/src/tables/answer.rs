@@ -75,10 +75,10 @@ fn of_capacities(view: &View<'_>) -> Option<String> {
     all.retain(|it| it.objective == objective);
     keep_comparable(&mut all, |it| it.passed());
     keep_one_setting(&mut all, |it| (it.system, it.place.clone()));
-    all.sort_by(|a, b| b.estimated_per_s().total_cmp(&a.estimated_per_s()));
+    all.sort_by(|a, b| b.per_s().unwrap_or(0.0).total_cmp(&a.per_s().unwrap_or(0.0)));
     let (highest, lowest) = (all.first()?, all.last()?);
     let names = names([highest, lowest].map(|it| (it.system, &it.cell[..])));
-    let rate = |it: &Capacity<'_>| match it.estimated_entry() {
+    let rate = |it: &Capacity<'_>| match it.entry() {
         Entry { value, detail, .. } if detail.is_empty() => value,
         Entry { value, detail, .. } => format!("{value} ({detail})"),
     };
@@ -320,7 +320,7 @@ mod tests {
     #[test]
     fn a_search_is_answered_by_its_capacity_and_a_fault_by_its_outage() {
         let search = sentence(&View::of(&[searched(1_000.0, 1), searched(2_000.0, 90)]));
-        assert!(search.ends_with("raft has a capacity of 1k–2k ops/s."), "{search}");
+        assert!(search.ends_with("raft has a capacity of 1.41k (1k–2k) ops/s."), "{search}");
         let recovered = sentence(&View::of(&fault_run().0[..2]));
         assert!(recovered.ends_with("is 231 ms, of raft under kill-leader."), "{recovered}");
     }

@@ -47,6 +47,9 @@ const BRIEF: &[Metric] = {
         VERDICT,
     ]
 };
+/// Those that a brief table has in addition, if the whole one has them.
+const BESIDE_BRIEF: &[Metric] =
+    &[metrics::EMPTY_READS, metrics::FAILED_TRIES, metrics::FAILED_SWAPS, FAULT_RETRIES, FAILED];
 /// Most columns of a brief table.
 const BRIEF_COLUMNS_MAX: usize = 7;
 
@@ -164,7 +167,7 @@ impl<'a, R> Table<'a, R> {
         let column = |metric: &Metric| self.columns.iter().find(|it| it.0 == Some(*metric));
         let shown =
             BRIEF.iter().filter(|own| column(own).is_some_and(|it| **own == P99_BEFORE || varies(&it.2)));
-        let shown = shown.take(BRIEF_COLUMNS_MAX).chain([&FAULT_RETRIES, &FAILED]);
+        let shown = shown.take(BRIEF_COLUMNS_MAX).chain(BESIDE_BRIEF);
         let shown = Vec::from_iter(shown.copied().map(Some));
         self.columns.retain(|it| shown.contains(&it.0));
         self.without_details()

@@ -7,7 +7,7 @@ use crate::analysis::{
     capacity::{Capacity, GOODPUT_MIN, Obstacle, Search, is_confirmation, visible_p99_ns},
     doubt::Doubt,
     objective::Objective,
-    parameters::shared_parameters,
+    parameters::parameters_in_words,
     quantity::{Quantity, Section},
 };
 use crate::format::{
@@ -20,11 +20,6 @@ use crate::tables::{
     layout::{Entry, Layout, number, word},
 };
 use crate::{Cell, FaultEffect, Reason};
-
-/// The capacities as a table; `None` if the rows show none.
-pub fn layout(view: &View<'_>) -> Option<Layout> {
-    table(view, true)
-}
 
 /// The capacities for programs, with their rounds joined as in the table.
 pub fn listed(view: &View<'_>) -> Vec<Value> {
@@ -45,33 +40,19 @@ pub fn listed(view: &View<'_>) -> Vec<Value> {
     view.capacities().iter().map(object).collect()
 }
 
-/// The book has only rates that were measured, and no estimates.
-pub(crate) fn table(view: &View<'_>, with_estimates: bool) -> Option<Layout> {
-    let mut capacities = view.capacities().to_vec();
-    if with_estimates {
-        capacities
-            .sort_by(|a, b| a.cell.cmp(&b.cell).then(b.estimated_per_s().total_cmp(&a.estimated_per_s())));
-    }
+/// The capacities as a table; `None` if the rows show none.
+pub fn layout(view: &View<'_>) -> Option<Layout> {
+    let capacities = view.capacities();
     let first = capacities.first()?;
-    let has_intervals = with_estimates && capacities.iter().any(|it| it.estimate().is_some());
-    let has_estimates =
-        with_estimates && !has_intervals && capacities.iter().any(|it| it.interpolated_per_s().is_some());
-    let estimates = if has_estimates {
-        " interpolated: an estimate between the rates that passed and failed."
-    } else {
-        ""
-    };
-    let table = Table::of(&capacities)
+    let table = Table::of(capacities)
         .column(CELL, |it| word(&it.cell))
         .only_if(capacities.iter().any(|it| it.cell != first.cell))
         .column(SYSTEM, |it| word(it.system))
-        .column(CAPACITY, |it| if has_intervals { it.estimated_entry() } else { it.entry() })
+        .column(CAPACITY, Capacity::entry)
         .figures(view.columns(Section::Capacities), Capacity::figure)
         .column(OBSTACLE, |it| word(it.beyond().unwrap_or_default()))
         .column(OVERLOAD, |it| it.figure(&Quantity::of_metric(OVERLOAD)))
-        .column(DRAINED, |it| it.drained().above(failures(it.failed_in_overload())))
-        .column(INTERPOLATED, |it| number(or_absent(it.interpolated_per_s(), count)))
-        .only_if(has_estimates);
+        .column(DRAINED, |it| it.drained().above(failures(it.failed_in_overload())));
     let obstacles = capacities.iter().flat_map(|capacity| &capacity.searches).map(|search| search.obstacle);
     let is_host_late = obstacles.into_iter().any(|obstacle| obstacle == Some(Obstacle::HostMachine));
     let late = format!(
@@ -79,11 +60,11 @@ pub(crate) fn table(view: &View<'_>, with_estimates: bool) -> Option<Layout> {
         view.origin.hardware()
     );
     let caption = format!(
-        "{}. at it: at the highest rate that passed. beyond it: at the end of the same search. overload, drained after: from the first round, in which clients offer \
-             1.5 times its capacity for two seconds; the throughput meanwhile relative to that capacity, and the time until the backlog \
-             had completed or failed.{estimates} Load: {}{}",
-        if has_intervals { estimated_definition(&capacities) } else { definition(&capacities) },
-        shared_parameters(view.cells()),
+        "capacity: {}. at it: at the highest rate that passed. beyond it: at the end of the same search. overload, drained after: after a \
+         search, clients offer 1.5 times that rate for two seconds; the throughput meanwhile relative to that rate, and the time until the \
+         backlog had completed or failed. Load: {}{}",
+        definition(capacities),
+        parameters_in_words(view.cells().filter(|it| Objective::of(it).is_some())),
         if is_host_late { &late } else { "" }
     );
     Some(table.failures(Capacity::failed).layout(caption))
@@ -94,36 +75,24 @@ pub(crate) fn failures(failed: u64) -> String {
     if failed == 0 { String::new() } else { format!("{} failed", count(failed as f64)) }
 }
 
-/// What the column `capacity` shows.
+/// What an `entry` of these capacities shows.
 pub(crate) fn definition(capacities: &[Capacity<'_>]) -> String {
-    let objective = demands(capacities);
-    let searches = capacities.iter().flat_map(|capacity| &capacity.searches);
-    let repeats = match searches.filter(|search| search.before_repeat_per_s.is_some()).count() {
-        0 => String::new(),
-        count => format!(" (searches that ended far below the median and were repeated: {count})"),
-    };
-    match capacities.iter().map(|capacity| capacity.searches.len()).max() {
-        None | Some(0 | 1) => {
-            format!("capacity: from the highest rate with {objective} to the lowest rate without")
-        }
-        Some(rounds) => format!(
-            "capacity: highest rate with {objective}, {}, and the interval that contains all of them{repeats}",
-            median_in_words(rounds)
-        ),
+    let mut text = format!("the estimate of the highest rate with {}", demands(capacities));
+    match capacities.iter().map(Capacity::rounds).max() {
+        Some(rounds @ 2..) => text += &format!(", from {rounds} rounds, with its 95% CI"),
+        _ => text += ", between the rates that passed and failed in one round",
     }
-}
-
-/// The same for `Capacity::estimated_entry`.
-fn estimated_definition(capacities: &[Capacity<'_>]) -> String {
-    let rounds = capacities.iter().map(Capacity::rounds).max().unwrap_or_default();
-    let others = match capacities.iter().all(|it| it.estimate().is_some()) {
-        true => "",
-        false => "; where a search has found no limit of the system, the median and the range of the rounds",
-    };
-    format!(
-        "capacity: the rate up to which most windows had {}, in {rounds} rounds, with its 95% CI{others}",
-        demands(capacities)
-    )
+    if capacities.iter().any(|it| it.estimate().is_none()) {
+        text += "; a search without both ends has the rates that passed and failed instead";
+    }
+    if capacities.iter().any(|it| it.lowering() > 0.0) {
+        text += "; an estimate stays below a fixed rate of the run that missed the SLO";
+    }
+    let searches = capacities.iter().flat_map(|capacity| &capacity.searches);
+    if let count @ 1.. = searches.filter(|search| search.before_repeat_per_s.is_some()).count() {
+        text += &format!(" (searches that ended far below the median and were repeated: {count})");
+    }
+    text
 }
 
 /// What a rate had to meet in these searches: `p99 ≤ 50 ms (confirmed for 30 s)`.
@@ -144,31 +113,19 @@ pub(crate) fn demands(capacities: &[Capacity<'_>]) -> String {
     objective
 }
 
-/// Which of this number of rounds gives the capacity.
-pub(crate) fn median_in_words(rounds: usize) -> String {
-    format!("the {}median of {rounds} rounds", if rounds.is_multiple_of(2) { "lower " } else { "" })
-}
-
 impl Capacity<'_> {
-    /// The median with the interval of all rounds, or the interval of a single round.
+    /// The estimate above its interval. Without one, it is the median rate that passed above the range of the rounds, or that range alone.
     pub(crate) fn entry(&self) -> Entry {
+        if let Some(Estimate { value, interval }) = self.estimate() {
+            let [value, low, high] =
+                [value, *interval.start(), *interval.end()].map(|it| count(it.exp().round()));
+            return number(value).above(format!("{low}–{high}"));
+        }
         let Some(median) = self.passed_per_s().filter(|_| self.searches.len() > 1) else {
             return number(self.interval());
         };
         let bound = if self.median().failed_per_s().is_some() { "" } else { "≥ " };
-        Entry { detail: self.interval(), ..number(format!("{bound}{}", count(median))) }
-    }
-
-    /// The estimate with its confidence interval, or else the `entry`.
-    pub(crate) fn estimated_entry(&self) -> Entry {
-        let Some(Estimate { value, interval }) = self.estimate() else { return self.entry() };
-        let [value, low, high] = [value, *interval.start(), *interval.end()].map(|it| count(it.exp()));
-        Entry { detail: format!("{low}–{high}"), ..number(value) }
-    }
-
-    /// The rate that `estimated_entry` shows; 0 if none passed.
-    pub(crate) fn estimated_per_s(&self) -> f64 {
-        self.estimate().map(|it| it.value.exp()).or(self.passed_per_s()).unwrap_or(0.0)
+        number(format!("{bound}{}", count(median))).above(self.interval())
     }
 
     /// Whether the system is an eventually consistent store whose visibility was measured.
@@ -195,7 +152,7 @@ impl Capacity<'_> {
     }
 
     fn failed_in_overload(&self) -> u64 {
-        self.overload().map_or(0, |(cell, _)| cell.failed())
+        self.searches.iter().filter_map(|search| search.overload).map(|(cell, _)| cell.failed()).sum()
     }
 
     /// The time from the end of the overload until its backlog was answered: `1.20 s`, or `> 5.50 s` if the measurement ended before.

@@ -3,10 +3,10 @@
 use serde_json::{Value, json};
 
 use crate::analysis::costs::{CostChange, CostComparison};
+use crate::analysis::rule::Outcome;
 use crate::format::costs::CostRow;
 use crate::tables::{
     builder::Table,
-    comparison::Conclusion,
     layout::{Layout, number, word},
     markdown::{plain, table_of_text},
     notes::paragraph,
@@ -17,14 +17,14 @@ use crate::tables::{
 const SHOWN_MAX: usize = 20;
 
 impl CostComparison<'_> {
-    /// A cost that the first table has and that could not be compared keeps it from passing.
-    pub fn conclusion(&self) -> Conclusion {
+    /// A cost of a common row that could not be compared keeps it from passing, and so does a row that the second table lacks.
+    pub fn outcome(&self) -> Outcome {
         if self.changes.iter().any(CostChange::has_risen) {
-            Conclusion::Worse
+            Outcome::Worse
         } else if self.not_compared().is_empty() {
-            Conclusion::NotWorse
+            Outcome::Passed
         } else {
-            Conclusion::Unknown
+            Outcome::CannotTell
         }
     }
 
@@ -82,7 +82,12 @@ impl CostComparison<'_> {
         let ([risen, fallen], all) = (self.tally(), self.changes.len());
         match self.changes.first() {
             None => "The tables have no common row.".to_owned(),
-            Some(first) if !first.matters() => format!("None of {all} costs has changed."),
+            Some(first) if !first.matters() && self.not_compared().is_empty() => {
+                format!("None of {all} costs has changed.")
+            }
+            Some(first) if !first.matters() => {
+                format!("None of the {all} costs that were compared has changed.")
+            }
             Some(first) => format!(
                 "Of {all} costs, {risen} rose and {fallen} fell. The largest {} is that of {} of {}: {}.",
                 if first.has_risen() { "rise" } else { "fall" },
@@ -127,11 +132,9 @@ impl CostComparison<'_> {
                 "instructions, which are of {before} in the first table, and of {after} in the second"
             ));
         }
-        if self.uncounted > 0 {
-            gaps.push(format!(
-                "instructions, which the second table lacks in {} of its rows",
-                self.uncounted
-            ));
+        for (table, rows) in ["first", "second"].into_iter().zip(self.uncounted).filter(|(_, rows)| *rows > 0)
+        {
+            gaps.push(format!("instructions, which the {table} table lacks in {rows} of its rows"));
         }
         gaps
     }
@@ -173,43 +176,43 @@ mod tests {
     }
 
     /// The conclusion and the text after this edit of the only row.
-    fn after(edit: fn(&mut CostRow)) -> (Conclusion, String) {
+    fn after(edit: fn(&mut CostRow)) -> (Outcome, String) {
         let (before, mut after) = ([raft()], [raft()]);
         edit(&mut after[0]);
         let comparison = CostComparison::of(&before, &after);
-        (comparison.conclusion(), comparison.text(None, false))
+        (comparison.outcome(), comparison.text(None, false))
     }
 
     #[test]
     fn one_more_message_and_three_percent_more_instructions_are_worse() {
         let (conclusion, text) = after(|row| row.messages_per_op = 7.0);
-        assert_eq!(conclusion, Conclusion::Worse);
+        assert_eq!(conclusion, Outcome::Worse);
         assert!(text.contains("messages/op of raft at closed:1, 0 % reads: +16.7 %."), "{text}");
-        assert_eq!(after(|row| row.instructions_per_op = Some(10_300)).0, Conclusion::Worse);
+        assert_eq!(after(|row| row.instructions_per_op = Some(10_300)).0, Outcome::Worse);
         let (conclusion, text) = after(|row| row.fsyncs_per_op = 0.01);
-        assert!(conclusion == Conclusion::Worse && text.contains("from 0"), "{text}");
+        assert!(conclusion == Outcome::Worse && text.contains("from 0"), "{text}");
     }
 
     #[test]
     fn a_gain_passes_and_small_differences_of_instructions_and_allocations_mean_nothing() {
         let (conclusion, text) = after(|row| row.messages_per_op = 5.0);
-        assert!(conclusion == Conclusion::NotWorse && text.contains("0 rose and 1 fell"), "{text}");
+        assert!(conclusion == Outcome::Passed && text.contains("0 rose and 1 fell"), "{text}");
         let unchanged = after(|row| (row.instructions_per_op, row.allocations_per_op) = (Some(10_150), 10.3));
-        assert_eq!(unchanged, (Conclusion::NotWorse, "None of 7 costs has changed.\n".to_owned()));
+        assert_eq!(unchanged, (Outcome::Passed, "None of 7 costs has changed.\n".to_owned()));
     }
 
     #[test]
     fn what_cannot_be_compared_is_named_and_does_not_pass() {
         let check = |edit, words: &str| {
             let (conclusion, text) = after(edit);
-            assert!(conclusion == Conclusion::Unknown && text.contains(words), "{text}");
+            assert!(conclusion == Outcome::CannotTell && text.contains(words), "{text}");
         };
         check(|row| (row.compiler, row.instructions_per_op) = ("rustc 2".into(), Some(20_000)), "of rustc 2");
         check(|row| row.instructions_per_op = None, "lacks in 1 of its rows");
         check(|row| row.system = "pbft".into(), "the second table lacks raft at closed:1");
         assert_eq!(
             after(|row| (row.compiler, row.messages_per_op) = ("rustc 2".into(), 7.0)).0,
-            Conclusion::Worse
+            Outcome::Worse
         );
     }
 }

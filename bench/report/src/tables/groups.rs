@@ -20,7 +20,7 @@ use crate::tables::{
     ratio_table::ends,
     what_if::{Figure, is_plain},
 };
-use crate::{Cell, Reason, spread::Spread};
+use crate::{Cell, Reason};
 
 /// From this use on, a measured processor is named as the bottleneck.
 const PROCESSOR_SATURATED: f64 = 0.85;
@@ -76,7 +76,9 @@ impl<'a> Series<'a> {
         }
         all.retain(|series| series.lines.iter().any(|line| line.first.groups() > 1));
         all.iter_mut().for_each(|series| series.lines.sort_by_key(|line| line.first.groups()));
-        all.sort_by(|a, b| (&a.name, a.system()).cmp(&(&b.name, b.system())));
+        all.sort_by_cached_key(|it| {
+            (it.lines[0].first.order_at(&it.lines[0].first.place.without(GROUPS)), it.system())
+        });
         all
     }
 
@@ -85,7 +87,8 @@ impl<'a> Series<'a> {
     }
 
     fn value(&self, line: &Row<'_>) -> Option<f64> {
-        Some(Spread::of(line.cells.iter().filter_map(|cell| self.figure.metric().comparable(cell)))?.median)
+        let metric = self.figure.metric();
+        metric.typical(&Vec::from_iter(line.cells.iter().filter_map(|cell| metric.comparable(cell))))
     }
 
     /// The rows that may be compared, with their figures.
@@ -393,8 +396,8 @@ mod tests {
         let cells = [(1, 1e3, 1), (1, 2e3, 90), (2, 2e3, 5), (2, 4e3, 90)].map(at);
         let [sweep] = &sweeps(&View::of(&cells))[..] else { panic!("{:?}", sweeps(&View::of(&cells))) };
         assert_eq!(
-            (sweep.figure, sweep.best_groups, sweep.value, sweep.ratio),
-            (Figure::CapacityPerS, 2, 2e3, 2.0)
+            (sweep.figure, sweep.best_groups, sweep.value.round(), sweep.ratio),
+            (Figure::CapacityPerS, 2, 2_828.0, 2.0)
         );
     }
 

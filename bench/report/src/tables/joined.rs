@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::Cell;
 use crate::View;
 use crate::analysis::objective::Objective;
-use crate::analysis::{doubt::Doubt, parameters::shared_parameters, rows::Row};
+use crate::analysis::{doubt::Doubt, parameters::parameters_in_words, rows::Row};
 use crate::format::{latencies::Latencies, metrics::*};
 use crate::tables::{
     builder::{Extent, Table, legend},
@@ -59,8 +59,9 @@ fn caption(all: &[Row<'_>]) -> String {
         shared(
             |cell| cell.durability_name().to_owned(),
             firsts().filter(|cell| cell.durability.is_some()).collect(),
-        ),
-        Some(shared_parameters(firsts())).filter(|text| !text.is_empty()),
+        )
+        .filter(|name| name == crate::Durability::Fdatasync.name()),
+        Some(parameters_in_words(firsts())).filter(|text| !text.is_empty()),
     ];
     let rounds = match all.iter().map(|it| it.repeats).max() {
         Some(rounds @ 2..) => {

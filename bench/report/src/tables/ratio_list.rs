@@ -71,7 +71,9 @@ pub fn reach(view: &View<'_>) -> Option<f64> {
     let mut awaited = all(view);
     awaited.retain(|it| [Quantity::THROUGHPUT, Quantity::P50].contains(&it.metric));
     if awaited.is_empty() {
-        let reach = |it: &Capacity<'_>| it.estimate().map(|it| (it.interval.end() - it.value).exp_m1());
+        let reach = |it: &Capacity<'_>| {
+            it.estimate().filter(|_| it.has_confidence()).map(|it| (it.interval.end() - it.value).exp_m1())
+        };
         return view
             .capacities()
             .iter()

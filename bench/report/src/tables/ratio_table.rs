@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn searches_are_compared_by_capacity_in_the_rounds_that_found_both_ends() {
+    fn searches_are_compared_by_capacity_if_both_have_an_estimate() {
         let searches = |system: &'static str, per_s: f64| {
             (1..=6).flat_map(move |round| {
                 [searched(per_s, 2), searched(2.0 * per_s, 90)].map(|cell| Cell {
@@ -110,7 +110,7 @@ mod tests {
         let mut cells: Vec<Cell> = searches("pbft", 1_000.0).chain(searches("raft", 4_000.0)).collect();
         assert_eq!(shown(&cells), "0.25×*");
         cells.pop();
-        assert_eq!(shown(&cells), "0.25×* (5 of 6)");
+        assert!(View::of(&cells).ratios().is_empty());
     }
 
     #[test]

@@ -7,6 +7,7 @@ mod profile;
 mod remarks;
 mod sites;
 mod sizes;
+mod slo;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +18,7 @@ use crate::View;
 use crate::analysis::{
     capacity::Capacity,
     objective::Objective,
-    parameters::{counted, shared_parameters, usual_and_exceptions},
+    parameters::{counted, parameters_in_words, usual_and_exceptions},
     ratios::floor_of,
 };
 use crate::format::{metrics::VERDICT, numbers::count};
@@ -45,10 +46,13 @@ pub(crate) fn layout(all: &View<'_>, width: u16) -> Option<Layout> {
     Some(layout?.labelled(&all.origin))
 }
 
-/// The tables that follow it, for a mix of value sizes and for a profile.
+/// The tables that follow it, for an SLO, a mix of value sizes and a profile.
 pub(crate) fn supplements(all: &View<'_>, width: u16) -> Vec<Layout> {
     let view = &plain(all);
-    let tables = sizes::layout(view, width).into_iter().chain(profile::layouts(view, width));
+    let tables = slo::layout(view, width)
+        .into_iter()
+        .chain(sizes::layout(view, width))
+        .chain(profile::layouts(view, width));
     tables.map(|layout| layout.labelled(&all.origin)).collect()
 }
 
@@ -70,7 +74,7 @@ pub(crate) fn plain<'v, 'a>(all: &'v View<'a>) -> Cow<'v, View<'a>> {
 
 /// The answer of the run, and whether its histories were correct.
 pub(crate) fn conclusion(view: &View<'_>) -> String {
-    let answer = answer::sentence(view);
+    let answer = slo::misses(view) + &answer::sentence(view);
     let Some(first) = view.cells().next().filter(|_| view.cells().all(Cell::is_as_expected)) else {
         return answer;
     };
@@ -144,7 +148,7 @@ fn conditions(view: &View<'_>) -> String {
     };
     // The overload at the end of a search is no parameter of its row.
     let own = view.cells().filter(|cell| Objective::of(cell).is_none() || cell.fault_schedule.is_none());
-    let parts = [replicas(view), shared_parameters(own)];
+    let parts = [replicas(view), parameters_in_words(own)];
     match Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join(", ") {
         shared if shared.is_empty() => format!("{rounds}."),
         shared => format!("{rounds}; {shared}."),

@@ -36,13 +36,16 @@ pub(crate) fn write(view: &View<'_>, latencies: &Latencies) -> Vec<u8> {
     let rounds = records.iter().flat_map(|it| &it.line.cells);
     let each = BTreeSet::from_iter(rounds.flat_map(|round| Quantity::listed().flat_map(|it| it.each(round))));
     let mut quantities = Vec::from_iter(wholes.iter().chain(each.difference(&wholes)));
-    quantities.sort_by_key(|it| it.is_added());
+    quantities.sort_by_key(|it| (it.is_capacity(), it.is_added()));
     let mut csv = csv::Writer::from_writer(Vec::new());
     for (place, record) in records.iter().enumerate() {
         let mut fields = record.released(&keys, latencies, origin);
         let taken = BTreeSet::from_iter(fields.iter().map(|(name, _)| name.clone()));
         let others = quantities.iter().map(|it| record.figure(it));
         fields.extend(others.filter(|(name, _)| !taken.contains(name)));
+        let interval = record.capacity.and_then(Capacity::estimate).map(|it| it.interval);
+        fields.push(("capacity_low_per_s".to_owned(), real(interval.as_ref().map(|it| it.start().exp()))));
+        fields.push(("capacity_high_per_s".to_owned(), real(interval.map(|it| it.end().exp()))));
         fields.push(record.set_by_pauses(&quantities, latencies));
         let (names, values): (Vec<_>, Vec<_>) = fields.into_iter().unzip();
         for line in (place == 0).then_some(names).into_iter().chain([values]) {
@@ -52,8 +55,12 @@ pub(crate) fn write(view: &View<'_>, latencies: &Latencies) -> Vec<u8> {
     csv.into_inner().expect("memory takes every write")
 }
 
-/// The column of a figure. Release 0.3.0 has given the ids of response times to their merged quantiles.
+/// The column of a figure. Release 0.3.0 has given the ids of response times to their merged quantiles, and that of the capacity to
+/// a rate that passed.
 pub(crate) fn column(quantity: &Quantity) -> String {
+    if quantity.is_capacity() {
+        return format!("estimated_{}", quantity.id());
+    }
     response_times(quantity).map_or(quantity.id(), |_| format!("median_{}", quantity.id()))
 }
 
@@ -117,7 +124,8 @@ impl Record<'_> {
         let value = |key: &String| (format!("varied.{key}"), text(parameters.get(key).map_or("", |it| it)));
         let predicted = |cluster| [("predicted", true.to_string()), ("cluster", text(cluster))].map(named);
         let mut fields = Vec::from(names.map(named));
-        fields.extend([CAPACITY, OFFERED, THROUGHPUT].map(figure));
+        fields.push((Quantity::CAPACITY.id(), real(capacity.and_then(Capacity::passed_per_s))));
+        fields.extend([OFFERED, THROUGHPUT].map(figure));
         fields.extend([("throughput_min_per_s", real(min)), ("throughput_max_per_s", real(max))].map(named));
         fields.extend([CPU, FSYNCS, MESSAGES, MESSAGE_BYTES].map(figure));
         fields.extend(Quantity::listed().filter_map(merged).chain(varied.iter().map(value)));
@@ -168,6 +176,11 @@ mod tests {
         let ms = |name: &str| (rows[0][name].parse::<f64>().unwrap() / 1e6).round();
         assert_eq!((ms("response_p50_ns"), ms("response_p99_ns"), &rows[0]["rounds"][..]), (2.0, 40.0, "3"));
         assert_eq!((rows.len(), &rows[1]["capacity_per_s"][..]), (2, "1000"));
+        let estimate = ["capacity_low_per_s", "estimated_capacity_per_s", "capacity_high_per_s"];
+        assert_eq!(
+            estimate.map(|it| rows[1][it].parse::<f64>().unwrap().round()),
+            [1_000.0, 1_414.0, 2_000.0]
+        );
         assert_eq!(rows[1]["verdict"], "VIOLATED", "a rate above the capacity counts");
         assert_eq!(ms("median_response_p99_ns"), 2.0);
         let table =

@@ -60,6 +60,7 @@ pub fn gains(view: &View<'_>) -> Vec<WhatIf> {
         Some((&it.first.system[..], &it.first.cell, it.first.place.clone(), figure, it.value(metric)?))
     });
     let searched = capacities.iter().filter(|it| !it.is_violated()).filter_map(|it| {
+        // The rates of a search are too far apart for a factor.
         let per_s = it.median().interpolated_per_s().or(it.passed_per_s())?;
         Some((it.system, &it.cell, it.place.clone(), Figure::CapacityPerS, per_s))
     });
@@ -78,7 +79,11 @@ pub fn gains(view: &View<'_>) -> Vec<WhatIf> {
             system: (*system).to_owned(),
             cell: (*cell).clone(),
             figure: *figure,
-            value: *value,
+            value: capacities
+                .iter()
+                .find(|it| it.system == *system && it.cell == **cell)
+                .and_then(|it| it.per_s())
+                .unwrap_or(*value),
             factors,
         }
     });

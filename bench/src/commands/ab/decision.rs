@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use qlab_report::Verdict;
 use qlab_report::analysis::quantity::Quantity;
+use qlab_report::analysis::rule::Widening;
 
 use super::figure::Figure;
 use super::round::{Round, Rounds};
@@ -26,12 +27,12 @@ pub struct Decision {
 
 impl Decision {
     /// Decides by the rounds of all stages.
-    pub fn of(rounds: &Rounds) -> Self {
+    pub fn of(rounds: &Rounds, chosen: Widening) -> Self {
         let stages = [&rounds.idle, &rounds.together, &rounds.alone];
         if let Some(decision) = stages.into_iter().find_map(|rounds| Self::of_stage(rounds)) {
             return decision;
         }
-        let (figures, all) = (Figure::all(rounds), || stages.into_iter().flatten());
+        let (figures, all) = (Figure::all(rounds, chosen), || stages.into_iter().flatten());
         let deciding = figures.iter().filter(|figure| figure.change.decides());
         let mut answers = Vec::from_iter(deciding.map(|figure| (figure.change.answer(), figure.in_words())));
         if !figures.iter().any(|figure| figure.change.role == Role::Primary) {
@@ -160,12 +161,15 @@ mod tests {
 
     /// The decision if both stages with a load have these rounds.
     fn decide(idle: &[Round], loaded: &[Round]) -> Decision {
-        Decision::of(&Rounds {
-            idle: idle.to_vec(),
-            together: loaded.to_vec(),
-            alone: loaded.to_vec(),
-            apart: Vec::new(),
-        })
+        Decision::of(
+            &Rounds {
+                idle: idle.to_vec(),
+                together: loaded.to_vec(),
+                alone: loaded.to_vec(),
+                apart: Vec::new(),
+            },
+            Widening::default(),
+        )
     }
 
     fn answer(more: f64, noise: f64) -> Answer {
@@ -202,7 +206,7 @@ mod tests {
     fn the_processor_time_of_a_version_alone_shows_only_regressions() {
         let answer = |together, alone| {
             let (together, alone) = (rounds(together, 0.01), rounds(alone, 0.01));
-            Decision::of(&Rounds { together, alone, ..Rounds::default() }).answer
+            Decision::of(&Rounds { together, alone, ..Rounds::default() }, Widening::default()).answer
         };
         assert_eq!(answer(-0.1, 0.1), Answer::Slower);
         assert_eq!(answer(0.1, 0.0), Answer::Slower);
@@ -219,7 +223,7 @@ mod tests {
                 ..cell(20.0, 2.0)
             };
             let round = Round { old: row(1e4), old_again: row(1e4), new: row(share * 1e4), floor: None };
-            Decision::of(&Rounds { together: vec![round; 8], ..Rounds::default() })
+            Decision::of(&Rounds { together: vec![round; 8], ..Rounds::default() }, Widening::default())
         };
         let answers = [0.4, 0.7, 3.0].map(|share| decision(share).answer);
         assert_eq!(answers, [Answer::Slower, Answer::Same, Answer::Same]);

@@ -1,15 +1,14 @@
 //! How much each figure of the stages has changed.
 
-use std::f64::consts::LN_2;
-
 use qlab_report::Cell;
 use qlab_report::analysis::quantity::Quantity;
+use qlab_report::analysis::rule::Widening;
 use qlab_report::statistics::{DIFFERENCES_MAX, Estimate, percent, sign_flip};
 use qlab_report::tables::builder::Table;
 use qlab_report::tables::layout::{Layout, number, word};
 
 use super::round::{Round, Rounds};
-use super::rule::{self, Answer, Change, MARGIN, Role, TAIL};
+use super::rule::{self, Answer, Change, Role, TAIL, USUAL};
 
 /// Counts per operation below this one count as this one: if clients hardly write, a few more syncs are no regression.
 const COUNT_MIN: f64 = 0.1;
@@ -26,7 +25,7 @@ pub struct Figure {
 
 impl Figure {
     /// All figures that the rows have. The first one, the processor time, is the primary one.
-    pub fn all(rounds: &Rounds) -> Vec<Self> {
+    pub fn all(rounds: &Rounds, chosen: Widening) -> Vec<Self> {
         let of_stage = |stage, rounds, metric: &Quantity, role| {
             Self::of(metric, role, stage, rounds, |new, old| change(new, old, |row| metric.comparable(row)))
         };
@@ -40,14 +39,18 @@ impl Figure {
         let figures = [
             together(Quantity::CPU, Role::Primary),
             // Waiting costs no processor time. Throughput shows it, but is noisy, so only the loss of a half counts.
-            together(Quantity::THROUGHPUT, Role::Guard { loss_min: LN_2 }),
-            of_stage("alone", &rounds.alone, Quantity::CPU, Role::Guard { loss_min: MARGIN }),
+            together(Quantity::THROUGHPUT, Role::Guard { threshold: 0.5 }),
+            of_stage("alone", &rounds.alone, Quantity::CPU, Role::Guard { threshold: USUAL.margin }),
             latency(Quantity::P50).filter(|_| rounds.alone.iter().all(|it| !it.new.is_closed_loop())),
             latency(tail),
             Self::when_idle(Quantity::FSYNCS, &rounds.idle),
             Self::when_idle(Quantity::MESSAGES, &rounds.idle),
         ];
-        figures.into_iter().flatten().collect()
+        figures
+            .into_iter()
+            .flatten()
+            .map(|it| Self { change: Change { chosen, ..it.change }, ..it })
+            .collect()
     }
 
     /// Compares a figure over the rounds of a stage; `None` if a round does not have it.
@@ -73,7 +76,8 @@ impl Figure {
         let count = |row: &Cell| Some(metric.comparable(row)?.max(COUNT_MIN));
         let (change, noise) = round.differences(|new, old| change(new, old, count))?;
         let around = |value| Estimate { value, interval: value - noise.abs()..=value + noise.abs() };
-        let change = Change::of(metric, Role::Guard { loss_min: MARGIN + noise.abs() }, around(change));
+        let change =
+            Change::of(metric, Role::Guard { threshold: USUAL.margin + noise.abs() }, around(change));
         Some(Self { stage: "idle", rounds: 1, change, noise: around(0.0) })
     }
 
@@ -84,7 +88,7 @@ impl Figure {
     /// The smallest change that would have counted.
     fn visible(&self) -> f64 {
         let interval = &self.estimate().interval;
-        self.change.threshold().max((interval.end() - interval.start()) / 2.0)
+        self.change.size_min().max((interval.end() - interval.start()) / 2.0)
     }
 
     /// The change, and the smallest one that would have counted.
@@ -100,14 +104,14 @@ impl Figure {
         )
     }
 
-    /// What would show a change of 5 %.
+    /// What would show a change as large as the margin.
     fn advice(&self) -> String {
-        let rounds = self.rounds as f64;
-        let needed = (rounds * (self.visible() / MARGIN).powi(2)).ceil().max(rounds + 1.0);
+        let (rounds, margin) = (self.rounds as f64, self.change.tolerance().margin);
+        let needed = (rounds * (self.visible() / margin.ln_1p()).powi(2)).ceil().max(rounds + 1.0);
         if needed <= DIFFERENCES_MAX as f64 {
-            format!(" For a change of 5 %, measure about {needed:.0} rounds.")
+            format!(" For a change of {:.0} %, measure about {needed:.0} rounds.", 100.0 * margin)
         } else {
-            " This host is too noisy for a change of 5 %: see qlab doctor.".to_owned()
+            format!(" This host is too noisy for a change of {:.0} %: see qlab doctor.", 100.0 * margin)
         }
     }
 

@@ -1,19 +1,17 @@
-//! The rule by which both modes of `qlab ab` decide.
+//! The answers of both modes of `qlab ab`, from the [rule](qlab_report::analysis::rule) that judges each figure.
 //!
-//! A change counts if its interval excludes 0, and it exceeds both the noise and a least size. A loss that counts makes the version SLOWER.
-//! It passes only if a loss of a margin, for one row 5 %, is ruled out for every *primary* figure. The other figures are *guards*: they are too noisy for that,
-//! so they show only large losses. An answer that passes states the largest loss of each figure that is not ruled out.
+//! A version passes only if every *primary* figure passes. The other figures are *guards*: they are too noisy for that, so they decide only
+//! if they are worse. An answer that passes states the largest loss of each figure that is not ruled out.
 
 use qlab_report::Cell;
-use qlab_report::analysis::quantity::Quantity;
+use qlab_report::analysis::quantity::{Better, Quantity};
+use qlab_report::analysis::rule::{self, Outcome, Tolerance, Widening};
 use qlab_report::statistics::{Estimate, percent};
 
-/// The loss, as a logarithm, that must be ruled out for a primary figure of a single row, and for its mean over all rows.
-pub(super) const MARGIN: f64 = 0.05;
-/// A smaller change never counts: the noise between equal programs has about this size.
-const CHANGE_MIN: f64 = 0.02;
-/// A single pause of the machine moves a tail, so only a rise by half counts. This is the logarithm of 1.5.
-pub(super) const TAIL: Role = Role::Guard { loss_min: 0.405 };
+/// The noise between equal programs has about the size of the threshold.
+pub(super) const USUAL: Tolerance = Tolerance { threshold: 0.02, margin: 0.05 };
+/// A single pause of the machine moves a tail, so only a rise by half counts.
+pub(super) const TAIL: Role = Role::Guard { threshold: 0.5 };
 
 /// The answer for one figure, or for the version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,7 +20,7 @@ pub enum Answer {
     Faster,
     /// The new version needs more, or only the old one keeps up with the load.
     Slower,
-    /// A loss of 5 % is ruled out. Of many rows, each may have a wider margin.
+    /// A loss as large as the margin is ruled out.
     Same,
     /// The rounds are too few, too noisy, or no valid measurements.
     CannotTell,
@@ -56,9 +54,9 @@ impl Answer {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Role {
     Primary,
-    /// It decides only by a loss of more than this logarithm.
+    /// It decides only by a loss of more than this share.
     Guard {
-        loss_min: f64,
+        threshold: f64,
     },
 }
 
@@ -66,60 +64,62 @@ pub(super) enum Role {
 #[derive(Clone, Debug)]
 pub(super) struct Change {
     pub(super) name: &'static str,
-    pub(super) is_more_better: bool,
+    pub(super) better: Better,
     pub(super) role: Role,
     /// With an interval that holds together with those of all rows.
     pub(super) among_all: Estimate,
-    /// With the interval that holds for its own row. Further rows need no correction: a version with a loss passes only if the interval
-    /// of that one figure misses it (an intersection-union test).
+    /// With the interval that holds for its own row.
     pub(super) alone: Estimate,
     /// The largest change of the old version against itself; 0 if that was not measured.
     pub(super) noise: f64,
-    /// The loss that must be ruled out.
-    pub(super) margin: f64,
+    pub(super) chosen: Widening,
 }
 
 impl Change {
     /// Of a comparison with only one row.
     pub(super) fn of(metric: &Quantity, role: Role, estimate: Estimate) -> Self {
-        let (name, is_more_better) = (metric.stem(), metric == Quantity::THROUGHPUT);
-        Self {
-            name,
-            is_more_better,
-            role,
-            among_all: estimate.clone(),
-            alone: estimate,
-            noise: 0.0,
-            margin: MARGIN,
+        let (name, better, chosen) = (metric.stem(), metric.better(), Widening::default());
+        Self { name, better, role, among_all: estimate.clone(), alone: estimate, noise: 0.0, chosen }
+    }
+
+    pub(super) fn tolerance(&self) -> Tolerance {
+        let usual = USUAL.with(self.chosen);
+        match self.role {
+            Role::Primary => usual,
+            Role::Guard { threshold } => Tolerance { threshold: threshold.max(usual.threshold), ..usual },
         }
     }
 
+    /// Its joint interval reaches at least as far as the noise.
+    fn estimated(&self) -> rule::Change {
+        let Estimate { value, ref interval } = self.among_all;
+        let joint = interval.start().min(value - self.noise)..=interval.end().max(value + self.noise);
+        rule::Change { better: self.better, value, alone: self.alone.interval.clone(), joint }
+    }
+
     /// The size that a change must exceed to count.
-    pub(super) fn threshold(&self) -> f64 {
-        match self.role {
-            Role::Primary => self.noise.max(CHANGE_MIN),
-            Role::Guard { loss_min } => self.noise.max(loss_min),
-        }
+    pub(super) fn size_min(&self) -> f64 {
+        let threshold = self.tolerance().threshold;
+        self.noise.max(if self.better == Better::More { -(-threshold).ln_1p() } else { threshold.ln_1p() })
     }
 
     /// The worst change that is not ruled out.
     pub(super) fn worst(&self) -> f64 {
-        if self.is_more_better { *self.alone.interval.start() } else { *self.alone.interval.end() }
+        self.estimated().worst()
     }
 
-    fn loss(&self, change: f64) -> f64 {
-        if self.is_more_better { -change } else { change }
+    /// The same as a loss, and as a share.
+    pub(super) fn loss_max(&self) -> f64 {
+        self.estimated().loss(self.worst())
     }
 
     /// The answer for this figure alone.
     pub(super) fn answer(&self) -> Answer {
-        let loss = self.loss(self.among_all.value);
-        if self.among_all.is_significant() && loss.abs() > self.threshold() {
-            if loss > 0.0 { Answer::Slower } else { Answer::Faster }
-        } else if self.loss(self.worst()) < self.margin {
-            Answer::Same
-        } else {
-            Answer::CannotTell
+        match self.tolerance().judge(&self.estimated()) {
+            Outcome::Worse => Answer::Slower,
+            Outcome::CannotTell => Answer::CannotTell,
+            Outcome::Better => Answer::Faster,
+            Outcome::Passed => Answer::Same,
         }
     }
 
@@ -141,12 +141,17 @@ pub(super) fn decide<'a>(
     Some((*answer, reason))
 }
 
+/// The threshold and the margin of the primary figures, as a sentence.
+pub(super) fn tolerance_in_words(chosen: Widening) -> String {
+    format!("--threshold and --margin: {}.", USUAL.with(chosen).in_words())
+}
+
 /// The worst change of each figure, among all rows, that is not ruled out.
 fn resolution<'a>(changes: impl Iterator<Item = &'a Change>) -> String {
     let mut worst: Vec<&Change> = Vec::new();
     for change in changes {
         match worst.iter_mut().find(|it| it.name == change.name) {
-            Some(other) if change.loss(change.worst()) > other.loss(other.worst()) => *other = change,
+            Some(other) if change.loss_max() > other.loss_max() => *other = change,
             Some(_) => {}
             None => worst.push(change),
         }

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use qlab_report::analysis::rule::Widening;
 use qlab_report::format::turn::{Noise, Turn};
 use qlab_report::{Cell, Output};
 
@@ -34,7 +35,7 @@ use crate::run::follower::{self, Answer, Offered, Request};
 
 /// The versions, in the order of all pairs.
 const NAMES: [&str; 2] = ["old", "new"];
-/// By default, no round begins that would end later. The figures have no say in that, so the intervals keep their confidence.
+/// By default, no round of all rows begins that would end later. Undecided rows then get as long again.
 const TIME_MAX: Duration = Duration::from_secs(120);
 /// Cycles of a round by default. More would not reduce the luck of its clusters.
 const CYCLES: u32 = 8;
@@ -130,10 +131,11 @@ pub(super) fn run(
     let since = Stopwatch::start();
     let mut dealer = Dealer::new(0);
     let mut rows = comparison.rows(args.max_time.map(|_| TURN_ROUNDS_MIN).or(args.rounds), &mut dealer)?;
-    if let Some(max_time) = args.max_time {
-        comparison.narrow(&mut rows, max_time.saturating_sub(since.elapsed()), &mut dealer)?;
+    if args.rounds.is_none() {
+        let time = args.max_time.map_or(TIME_MAX, |all| all.saturating_sub(since.elapsed()));
+        comparison.narrow(&mut rows, time, args.widening(), &mut dealer)?;
     }
-    let judgement = Judgement::of(&rows, args.resolution);
+    let judgement = Judgement::of(&rows, args.widening());
     console::print(&if args.json { judgement.json(what, &rows) } else { judgement.report() })?;
     if judgement.answer == rule::Answer::Violated {
         console::note(format!("the run with the violation is in {}", results.keep().display()));
@@ -180,11 +182,17 @@ impl Comparison<'_> {
         Ok(rows)
     }
 
-    /// Gives the row with the widest interval another round, for as long as that fits into `time`. The size of a change has no say.
-    fn narrow(&self, rows: &mut [Row], time: Duration, dealer: &mut Dealer) -> anyhow::Result<()> {
+    /// Gives undecided rows further rounds, for as long as that fits into `time`.
+    fn narrow(
+        &self,
+        rows: &mut [Row],
+        time: Duration,
+        chosen: Widening,
+        dealer: &mut Dealer,
+    ) -> anyhow::Result<()> {
         let (since, mut longest) = (Stopwatch::start(), Duration::ZERO);
         while since.elapsed() + longest < time
-            && let Some(place) = judgement::least_known(rows)
+            && let Some(place) = judgement::least_known(rows, chosen)
         {
             let (began, base_per_s) = (since.elapsed(), rows[place].base_per_s(rows));
             let (name, round) = (rows[place].name(), rows[place].rounds.len() as u64 + 1);

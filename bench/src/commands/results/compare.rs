@@ -6,35 +6,37 @@ use std::process::ExitCode;
 use clap::Args;
 use qlab_report::analysis::costs::CostComparison;
 use qlab_report::analysis::differences::Setup;
+use qlab_report::analysis::rule::{Outcome, Widening};
 use qlab_report::format::conditions::Conditions;
 use qlab_report::format::network::Network;
 use qlab_report::format::run_dir::stored::read_any;
-use qlab_report::tables::comparison::{Conclusion, Preface};
+use qlab_report::tables::comparison::Preface;
 use qlab_report::{analysis, tables};
 use serde_json::json;
 
 use super::{check_is_run, costs, history, is_unchanged};
 use crate::common::console::{self, print};
 use crate::common::exit::{self, FAILED, UNKNOWN};
-use crate::common::flags::path;
+use crate::common::flags::{loss, path};
 
 const HELP: &str = "\
-These metrics decide: throughput under closed loads, p50 and p99 under open
-ones, capacity, outages, visibility, failures, and the counts of closed:1. A
-speed is compared as its ratio to the baseline of the same run, which the
-machine hardly moves. A test needs four rounds in each run, or three in turns.
+These metrics decide: throughput under closed loads, p50 under open ones, p99,
+capacity, outages, visibility, failures, and the counts of closed:1. A speed is
+compared as its ratio to the baseline of the same run, which the machine hardly
+moves. A test needs four rounds in each run, or three in turns.
 
-\"No change\" needs an interval within the threshold; otherwise the result is
-\"cannot tell\". --all shows every metric that --slo can bound.
+A metric is WORSE if its loss exceeds the threshold and chance does not explain
+it. It has passed if a loss as large as the margin is ruled out. Otherwise the
+result is \"cannot tell\". --all shows every metric that --slo can bound.
 
 With --costs, it compares results/costs.csv of two revisions, or two such files.
 The exit code is then 1 if a cost rose, and 3 if one could not be compared.
 
-Exit code: 0 when every common row was tested and none is shown to be worse; 1
-when one is worse relative to the baseline, in its failures, or in a count under
-closed:1; 2 when the command line is wrong; 3 when a row or a metric could not
-be tested, or when a large loss is not proven.
+Exit code: 0 when every metric of every common row has passed; 1 when one is
+worse; 2 when the command line is wrong; 3 when a loss is neither proven nor
+ruled out, or a row could not be tested.";
 
+const EXAMPLES: &str = "\
 Examples:
   qlab compare bench/tests/samples/runs/requests/*/*
   qlab compare --plan headline a9cce771 5d937c44 --markdown  # exit code 3
@@ -42,7 +44,7 @@ Examples:
 
 /// Flags of `compare`.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = HELP)]
+#[command(after_help = EXAMPLES, after_long_help = format!("{HELP}\n\n{EXAMPLES}"))]
 pub struct CompareArgs {
     /// The first run: its folder or its cells.csv; with --plan or --costs, a git revision.
     #[arg(value_parser = path())]
@@ -54,11 +56,14 @@ pub struct CompareArgs {
     #[arg(long, value_name = "NAME")]
     plan: Option<String>,
     /// Compare the tables of costs per operation, which have no noise, instead of runs.
-    #[arg(long, conflicts_with_all = ["plan", "threshold"])]
+    #[arg(long, conflicts_with_all = ["plan", "threshold", "margin"])]
     costs: bool,
-    /// The largest change of a time or a rate that means nothing [default: 11%].
-    #[arg(long, value_name = "SHARE", value_parser = qlab_input::share)]
+    /// The loss that a metric must exceed to be worse [default: 11% for throughput; more for noisier metrics, which it only raises].
+    #[arg(long, value_name = "SHARE", value_parser = loss)]
     threshold: Option<f64>,
+    /// The loss that must be ruled out for a metric to pass [default: 20% for throughput; more for noisier metrics, which it only raises].
+    #[arg(long, value_name = "SHARE", value_parser = loss)]
+    margin: Option<f64>,
     /// Show every metric, and not only one for each system.
     #[arg(long)]
     all: bool,
@@ -119,7 +124,10 @@ pub fn compare(args: &CompareArgs) -> anyhow::Result<ExitCode> {
         console::note("both runs have the same rows, so this compares a run with itself");
     }
     let runs = [(&before, old_network.as_ref()), (&after, new_network.as_ref())];
-    let comparison = match analysis::comparison::of_stored(runs, args.threshold) {
+    let comparison = match analysis::comparison::of_stored(
+        runs,
+        Widening { threshold: args.threshold, margin: args.margin },
+    ) {
         Ok(comparison) => comparison,
         Err(reason) => {
             console::note(reason);
@@ -139,7 +147,7 @@ pub fn compare(args: &CompareArgs) -> anyhow::Result<ExitCode> {
     } else {
         preface.text(console::width()) + &tables::comparison::text(&comparison, console::width(), args.all)
     })?;
-    Ok(exit_code(tables::comparison::conclusion(&comparison)))
+    Ok(exit_code(comparison.outcome()))
 }
 
 fn compare_costs(args: &CompareArgs) -> anyhow::Result<ExitCode> {
@@ -159,13 +167,13 @@ fn compare_costs(args: &CompareArgs) -> anyhow::Result<ExitCode> {
         );
         console::paragraph(&subject) + &comparison.text(console::width(), args.all)
     })?;
-    Ok(exit_code(comparison.conclusion()))
+    Ok(exit_code(comparison.outcome()))
 }
 
-fn exit_code(conclusion: Conclusion) -> ExitCode {
-    ExitCode::from(match conclusion {
-        Conclusion::NotWorse => 0,
-        Conclusion::Worse => FAILED,
-        Conclusion::Unknown => UNKNOWN,
+fn exit_code(outcome: Outcome) -> ExitCode {
+    ExitCode::from(match outcome {
+        Outcome::Better | Outcome::Passed => 0,
+        Outcome::Worse => FAILED,
+        Outcome::CannotTell => UNKNOWN,
     })
 }

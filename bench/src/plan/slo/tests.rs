@@ -22,14 +22,14 @@ fn recorded(reads: u64, others: u64, other: fn(&mut Recorder)) -> Recorder {
 fn misses(slo: &str, recorder: &Recorder, row: &Cell) -> String {
     let total = recorder.total();
     let [response_ns, service_ns] = [&total.response, &total.service].map(Quantiles::of);
-    let cell = Cell {
+    let mut cell = Cell {
         response_ns,
         service_ns,
         errors: total.errors + total.unsent,
         unknown: total.unknown,
         ..row.clone()
     };
-    slo.parse::<Slo>().unwrap().misses(&cell, recorder).join("; ")
+    slo.parse::<Slo>().unwrap().check(&mut cell, recorder).join("; ")
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn every_figure_can_be_bounded_and_none_is_kept_without_a_measurement() {
             slo.check_load(quantity.is_of_search()).is_ok()
                 && slo.check_load(!quantity.is_of_search()).is_err()
         );
-        let miss = slo.misses(&Cell::default(), &recorder).concat() + &slo.misses_of_search(None).concat();
+        let miss = slo.check(&mut Cell::default(), &recorder).concat() + &slo.misses_of_search(None).concat();
         assert!(miss.starts_with(&format!("{term} is missed: nothing was measured")), "{term}: {miss}");
     }
     let struck = FaultEffect { at_ns: Some(0), degraded_ns: Some(MS), ..FaultEffect::default() };

@@ -173,7 +173,7 @@ impl Script {
                 Event::LeftKeys => measured.has_left_keys = true,
             }
         }
-        let misses = job.point.slo.misses(cell, &Recorder::new(Window::NONE, 1));
+        let misses = job.point.slo.check(cell, &Recorder::new(Window::NONE, 1));
         Ok(Measured { misses, ended: self.now, ..measured })
     }
 

@@ -26,15 +26,18 @@ fn has_step(cell: &Cell, step: Step) -> bool {
 }
 
 #[test]
-fn a_later_round_begins_at_the_capacity_and_only_the_first_has_an_overload() {
+fn a_later_round_begins_at_the_capacity_and_has_its_own_overload() {
     let ran = Script::steady().run(&plan(&format!("rounds = 2\n{CAPACITY}")));
     assert_eq!(found(&ran), [("raft", Some(10_000.0))]);
     assert_eq!(rates(&ran, |cell| cell.round == 1)[..5], [1_000.0, 2_000.0, 4_000.0, 8_000.0, 16_000.0]);
-    assert_eq!(rates(&ran, |cell| cell.round == 2), [10_000.0, 11_200.0]);
+    assert_eq!(rates(&ran, |cell| cell.round == 2), [10_000.0, 11_200.0, 7_500.0]);
     let count = ran.script.measured.len();
-    assert!(ran.script.rests.ends_with(&[count - 2, count - 1]), "no second try makes up for a stall");
+    assert!(
+        ran.script.rests.ends_with(&[count - 3, count - 2, count - 1]),
+        "no second try makes up for a stall"
+    );
     let overloads = ran.cells().iter().filter(|cell| has_step(cell, Step::Overload));
-    assert_eq!(overloads.map(|cell| cell.round).collect::<Vec<_>>(), [1]);
+    assert_eq!(overloads.map(|cell| cell.round).collect::<Vec<_>>(), [1, 2]);
 }
 
 #[test]

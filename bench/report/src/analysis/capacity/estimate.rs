@@ -2,9 +2,10 @@
 //!
 //! Near the capacity, a rate passes in one window and fails in the next. So a round gives the boundary that the fewest of its windows
 //! contradict, and a stray result far from it does not move it. Rounds have fresh clusters, and the interval is Student's over them.
-//! Rounds that agree still leave the boundary anywhere between two rates, so the interval is never narrower than that gap.
+//! Rounds that agree still leave the boundary anywhere between two rates, so the interval is never narrower than that gap. One round has
+//! only the gap.
 
-use super::{Capacity, Obstacle, is_confirmation};
+use super::{Capacity, Obstacle, Search, is_confirmation};
 use crate::Cell;
 use crate::analysis::{interval::CONFIDENCE, objective::Objective};
 use crate::statistics::{Estimate, student};
@@ -70,22 +71,48 @@ impl Boundary {
     }
 }
 
-impl Capacity<'_> {
-    /// `None` for one round, if a round has no boundary, and if the system was not the limit in most rounds.
-    pub(crate) fn estimate(&self) -> Option<Estimate> {
-        let limited = self.searches.iter().filter(|search| search.failed_per_s().is_some()).count();
-        let boundaries: Option<Vec<Boundary>> = self.searches.iter().map(|search| search.boundary).collect();
-        mean(&boundaries?).filter(|_| 2 * limited > self.searches.len())
+impl Search<'_> {
+    pub(crate) fn boundary_per_s(&self) -> Option<f64> {
+        Some(self.boundary?.value.exp())
     }
 }
 
-fn mean(rounds: &[Boundary]) -> Option<Estimate> {
-    let (count, freedom) = (rounds.len() as f64, rounds.len().checked_sub(1).filter(|it| *it > 0)?);
+impl Capacity<'_> {
+    /// `None` if a round has no boundary, and if the system was not the limit in most rounds.
+    pub(crate) fn estimate(&self) -> Option<Estimate> {
+        let (Estimate { value, interval }, lowering) = (self.of_searches()?, self.lowering());
+        let low = interval.start().min(if lowering > 0.0 { value - lowering - STEP / 2.0 } else { value });
+        Some(Estimate { value: value - lowering, interval: low..=*interval.end() })
+    }
+
+    /// Whether the interval of its estimate is a confidence interval.
+    pub(crate) fn has_confidence(&self) -> bool {
+        self.rounds() > 1 && self.of_searches().is_some()
+    }
+
+    /// By how much the estimate lies below that of the searches, to stay half a step below a rate at which the curve is late.
+    pub(crate) fn lowering(&self) -> f64 {
+        let both = self.of_searches().zip(self.late_per_s);
+        both.map_or(0.0, |(searched, late_per_s)| (searched.value - late_per_s.ln() + STEP / 2.0).max(0.0))
+    }
+
+    fn of_searches(&self) -> Option<Estimate> {
+        let limited = self.searches.iter().filter(|search| search.failed_per_s().is_some()).count();
+        let boundaries: Vec<Boundary> =
+            self.searches.iter().map(|search| search.boundary).collect::<Option<_>>()?;
+        (2 * limited > self.searches.len()).then(|| mean(&boundaries))
+    }
+}
+
+fn mean(rounds: &[Boundary]) -> Estimate {
+    let (count, freedom) = (rounds.len() as f64, rounds.len() - 1);
     let value = rounds.iter().map(|it| it.value).sum::<f64>() / count;
-    let variance = rounds.iter().map(|it| (it.value - value).powi(2)).sum::<f64>() / freedom as f64;
-    let of_rounds = student::quantile(CONFIDENCE, freedom) * (variance / count).sqrt();
-    let half_width = of_rounds.max(rounds.iter().map(|it| it.gap).sum::<f64>() / count / 2.0);
-    Some(Estimate { value, interval: value - half_width..=value + half_width })
+    let mut half_width = rounds.iter().map(|it| it.gap).sum::<f64>() / count / 2.0;
+    if freedom > 0 {
+        let variance = rounds.iter().map(|it| (it.value - value).powi(2)).sum::<f64>() / freedom as f64;
+        half_width = half_width.max(student::quantile(CONFIDENCE, freedom) * (variance / count).sqrt());
+    }
+    Estimate { value, interval: value - half_width..=value + half_width }
 }
 
 #[cfg(test)]
@@ -122,7 +149,7 @@ mod tests {
 
     #[test]
     fn the_interval_is_students_over_the_rounds_and_at_least_the_gap_between_two_rates() {
-        assert_eq!(interval(&[1000.0]), None);
+        assert_eq!(interval(&[1000.0]), Some([1000.0, 1100.0, 1210.0]));
         assert_eq!(interval(&[1000.0; 4]), Some([1000.0, 1100.0, 1210.0]));
         // The logarithms have a standard error of ln 2 / √3, and t is 4.3027.
         assert_eq!(interval(&[500.0, 1000.0, 2000.0]), Some([197.0, 1100.0, 6154.0]));

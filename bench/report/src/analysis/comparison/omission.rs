@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use super::ROUNDS_MIN;
 use crate::analysis::{quantity::Quantity, ratios::Side};
 
 /// The runs of a comparison, by their places.
@@ -13,7 +12,7 @@ const NAMED_MAX: usize = 6;
 /// One reason. `run` is 0 or 1, and `flaws` say why rounds are no results.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Omission {
-    FewRounds,
+    FewRounds { needed: usize },
     NoFigure,
     NoResult { run: usize, flaws: Vec<&'static str> },
     OnlyIn { run: usize },
@@ -21,6 +20,7 @@ pub(super) enum Omission {
     EndedEarly,
     LostRounds { flaws: Vec<&'static str>, lost: usize, all: usize },
     LostFigures(Vec<Quantity>),
+    NewFigures(Vec<Quantity>),
     Paused(Vec<Quantity>),
     Parameter { name: &'static str, before: String, after: String },
 }
@@ -42,7 +42,7 @@ impl Omissions {
 impl Omission {
     fn words(&self) -> String {
         match self {
-            Self::FewRounds => format!("a test needs {ROUNDS_MIN} rounds with a result in each run"),
+            Self::FewRounds { needed } => format!("a test needs {needed} rounds with a result in each run"),
             Self::NoFigure => "a run has no value of it, or only a bound".to_owned(),
             Self::NoResult { run, flaws } => {
                 format!("every round of the {} run is {}", ORDINALS[*run], flaws.join(" or "))
@@ -55,17 +55,18 @@ impl Omission {
             Self::LostRounds { flaws, lost, all } => {
                 format!("the second run is {} in {lost} of {all} rounds", flaws.join(" or "))
             }
-            Self::LostFigures(lost) => {
-                let names = Vec::from_iter(lost.iter().map(Quantity::name));
-                format!("the second run lacks \"{}\"", names.join("\", \""))
-            }
+            Self::LostFigures(lost) => format!("the second run lacks {}", quoted(lost)),
+            Self::NewFigures(new) => format!("the first run lacks {}", quoted(new)),
             Self::Paused(quantiles) => {
-                let names = Vec::from_iter(quantiles.iter().map(Quantity::name)).join(" and ");
-                format!("{names} rose far, but pauses of the machine leave too few rounds for a test")
+                format!("pauses of the machine have set {} in every round of a run", quoted(quantiles))
             }
             Self::Parameter { name, before, after } => format!("{name} changed from {before} to {after}"),
         }
     }
+}
+
+fn quoted(figures: &[Quantity]) -> String {
+    format!("\"{}\"", Vec::from_iter(figures.iter().map(Quantity::name)).join("\", \""))
 }
 
 pub(super) fn name(side: Side<'_>) -> String {

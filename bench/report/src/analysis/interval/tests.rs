@@ -111,7 +111,7 @@ fn the_change_between_equal_runs_covers_0() {
         let [before, after] = [MIXED, LUCKY].map(|model| {
             Mean::of(&[5; 3].map(|it| chance.round(model, it, TurnFigure::Throughput))).unwrap()
         });
-        after.since(before).unwrap().0
+        after.since(before).unwrap().estimate(CONFIDENCE)
     });
 }
 

@@ -68,6 +68,8 @@ pub(crate) enum Join {
     Total,
     /// The value of the round with the median throughput or capacity, so that figures which explain each other are of one measurement.
     Middle,
+    /// The estimate of a capacity.
+    Geometric,
 }
 
 /// A table that takes its columns from the list.
@@ -81,6 +83,8 @@ pub(crate) enum Section {
     Losses,
     Server,
     Usage,
+    /// The columns beside a throughput.
+    Futile,
 }
 
 /// A figure of which less is better, and which is compared in every row that has it.

@@ -1,6 +1,6 @@
 //! What figures derive from the fields of one round.
 
-use crate::format::{by_site::AtSite, faults::has_struck};
+use crate::format::{by_site::AtSite, cell::FAILED_TRIES_COUNTER, faults::has_struck};
 use crate::{Cell, FaultEffect, OUTAGE};
 
 impl Cell {
@@ -27,6 +27,10 @@ impl Cell {
 
     fn count_faults(&self, is_counted: impl Fn(&FaultEffect) -> bool) -> u64 {
         self.faults.iter().filter(|it| is_counted(it)).count() as u64
+    }
+
+    pub(super) fn failed_tries_share(&self) -> Option<f64> {
+        Some(*self.counters.get(FAILED_TRIES_COUNTER)? as f64 / self.service_ns.count as f64)
     }
 
     /// A time as a share of the window.

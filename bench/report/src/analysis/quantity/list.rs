@@ -2,7 +2,7 @@
 //! in this order, so a new one goes to the end.
 
 use super::definition::Better::{More, Neither};
-use super::definition::Join::{Middle, Total};
+use super::definition::Join::{Geometric, Middle, Total};
 use super::definition::Nature::{Context, Cost, Detail, Failure, Speed, Wait};
 use super::definition::{Definition, Section::*, expected, figure};
 use super::source::{Source::*, real};
@@ -13,16 +13,18 @@ use crate::format::{congestion::limiting_share, latencies::Times::*, metrics::*,
 use crate::{Cell, FaultEffect, Gossip, Verdict};
 
 /// Small virtual machines often pause for so long.
-pub(crate) const PAUSE_NS: f64 = 20e6;
+const PAUSE_NS: f64 = 20e6;
 /// Figures that count slices of 100 ms differ by one slice by chance, and by the delay of the strike.
 const SLICE_NS: f64 = 150e6;
 /// The precision of timers.
 const TIMER_NS: f64 = 1e6;
 /// The share of failures up to which a row is valid.
 const RARE: f64 = 0.001;
+/// The share of futile operations from which tables show it. The audit makes 3 % of the compare-and-sets fail on purpose.
+const FUTILE_MIN: f64 = 0.05;
 
 pub(super) static LIST: &[Definition] = &[
-    figure("capacity", "capacity_per_s", CAPACITY, Speed, Searched(|it| it.passed_per_s())).better(More).join(Middle),
+    figure("capacity", "capacity_per_s", CAPACITY, Speed, Searched(|it| it.boundary_per_s())).better(More).join(Geometric),
     expected("offered", "offered_per_s", OFFERED, Real(|it| it.offered_per_s)),
     figure("throughput", "throughput_per_s", THROUGHPUT, Speed, Real(|it| it.throughput_per_s)).better(More).compared_if(Cell::is_closed_loop).on(&[Main]),
     expected("p50 expected", "expected_p50_ns", EXPECTED_P50, Whole(|it| it.expected_p50_ns)).on(&[Main]),
@@ -129,8 +131,8 @@ pub(super) static LIST: &[Definition] = &[
     figure("overload throughput", "overload_per_s", MEANWHILE, Context, Overload(|_, row, it| it.answered_per_s(row.measure_ms))).better(More),
     figure("overload", "overload_ratio", OVERLOAD, Detail, Overload(|search, row, it| Some(it.answered_per_s(row.measure_ms)? / search.first_per_s()?))).better(More).form(ratio),
     figure("drained", "drained_ns", DRAINED, Detail, Overload(|_, _, it| real(it.drained_ns()))).slack(SLICE_NS),
-    figure("undrained", "undrained", own(Count, "1 if the backlog of the overload remained until the measurement ended, otherwise 0"), Detail, Overload(|_, _, it| it.until_ns.map(|_| it.recovered_ns.is_none().into()))),
-    figure("overload failed", "overload_failed", own(Count, "operations without a result in the measurement of the overload"), Detail, Overload(|_, row, _| Some(row.failed() as f64))),
+    figure("undrained", "undrained", own(Count, "overloads whose backlog remained until the measurement ended"), Detail, Overload(|_, _, it| it.until_ns.map(|_| it.recovered_ns.is_none().into()))).join(Total),
+    figure("overload failed", "overload_failed", own(Count, "operations without a result in the measurements of the overloads"), Detail, Overload(|_, row, _| Some(row.failed() as f64))).join(Total),
     // Sites.
     figure("mean of all sites", "sites_mean_ns", SITES_MEAN, Detail, Real(|it| it.mean_of_sites_ns())).latency(),
     figure("site mean", "site_mean_ns", WORST_MEAN, Wait, Site(|it| it.mean_ns)).slack(TIMER_NS).latency(),
@@ -225,6 +227,10 @@ pub(super) static LIST: &[Definition] = &[
     of_component("CPU copies", "cpu_copies_us_per_op", |it| it.sampled_us(None, Component::Copies)),
     of_component("CPU generator", "cpu_generator_us_per_op", |it| it.sampled_us(None, Component::Generator)),
     of_component("CPU rest", "cpu_rest_us_per_op", |it| it.sampled_us(None, Component::Rest)),
+    // Operations that the throughput counts although they did nothing.
+    figure("empty reads", "empty_reads_share", EMPTY_READS, Context, Real(|it| it.empty_reads_share)).form(percent::<0>).on(&[Main, Futile]).if_any(|it| it.empty_reads_share >= Some(FUTILE_MIN)),
+    figure("failed tries", "failed_tries_share", FAILED_TRIES, Context, Real(Cell::failed_tries_share)).form(percent::<0>).on(&[Main, Futile]).if_any(|it| it.failed_tries_share() >= Some(FUTILE_MIN)),
+    figure("failed swaps", "failed_swaps_share", FAILED_SWAPS, Context, Real(|it| it.failed_swaps_share)).form(percent::<0>).on(&[Main, Futile]).if_any(|it| it.failed_swaps_share >= Some(FUTILE_MIN)),
 ];
 
 /// The metric of a figure that no file stores.

@@ -25,7 +25,7 @@ pub(super) enum Source {
     /// The median among the updates of a study.
     Updates(fn(&Gossip) -> Option<Quartet>),
     Searched(fn(&Search<'_>) -> Option<f64>),
-    /// Only the first round of a search has an overload.
+    /// Earlier releases have an overload only in the first round of a search.
     Overload(fn(&Search<'_>, &Cell, &FaultEffect) -> Option<f64>),
     /// The faults that must have the figure, and that of one.
     Fault(fn(&FaultEffect) -> bool, fn(&FaultEffect, &Cell) -> Option<f64>),

@@ -1,15 +1,16 @@
 //! Which rows of a run are compared with which, and their ratios.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Cell;
 use crate::View;
 use crate::analysis::{
     bases::{DEFAULT, base_setting, setting, with_setting},
     objective::Objective,
+    order::words,
     quantity::Quantity,
     ratios::{Compared, FLOOR, by_round, counterpart, floor_of},
-    rows::{Row, order},
+    rows::Row,
 };
 use crate::format::metrics::{CELL, SETTING, SYSTEM, SYSTEMS};
 
@@ -76,7 +77,7 @@ fn systems_and_settings(view: &View<'_>) -> Vec<RatioTable> {
 fn between_cells(view: &View<'_>, is_wanted: impl Fn(&Cell) -> bool) -> RatioTable {
     let is_steady = |cell: &Cell| cell.fault_schedule.is_none() && cell.is_service();
     let mut sorted = Vec::from_iter(view.cells().filter(|it| is_steady(it)));
-    sorted.sort_by_cached_key(|it| order(&it.cell));
+    sorted.sort_by_cached_key(|it| it.order());
     compare(view, [SYSTEM.heading, CELL.heading], &OF_SETTINGS, |own| {
         let own = Some(own).filter(|it| is_steady(it) && is_wanted(it))?;
         let alike =
@@ -185,7 +186,13 @@ fn compare<'a>(
         }));
     // Rows with equal names differ in their load. Each figure comes from the first load that has it, and an open loop is first.
     pairs.sort_by_key(|(_, row, _)| row.first.is_closed_loop());
-    pairs.sort_by(|(a, ..), (b, ..)| a.iter().map(|it| order(it)).cmp(b.iter().map(|it| order(it))));
+    let mut firsts = BTreeMap::new();
+    for (name, row) in
+        rows.iter().flat_map(|row| [row.first.cell.clone(), setting(row.first)].map(|name| (name, row)))
+    {
+        firsts.entry(name).or_insert_with(|| row.first.order());
+    }
+    pairs.sort_by_cached_key(|(names, ..)| names.each_ref().map(|name| (firsts.get(name), words(name))));
     let ratio = |loads: &[(_, &Row<'_>, &Row<'_>)], metric| {
         let all = loads.iter().filter_map(|(_, row, base)| view.compared(row, base, metric));
         all.min_by_key(|it| it.spread.is_none())

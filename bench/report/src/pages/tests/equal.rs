@@ -83,7 +83,7 @@ fn every_figure_of_a_row_is_equal_in_all_outputs() {
     ];
     let csv: BTreeMap<String, String> =
         csv::Reader::from_path(out.join("table.csv")).unwrap().deserialize().next().unwrap().unwrap();
-    let compared = json(&within(&run, &run, None).unwrap());
+    let compared = json(&compare(&run, &run).unwrap());
     let trend = Trend::of(
         "a",
         &[Stored {

@@ -6,8 +6,9 @@ use std::{fs, ops::Range};
 use serde_json::json;
 
 use crate::View;
-use crate::analysis::comparison::{Change, compare};
+use crate::analysis::comparison::compare;
 use crate::analysis::ratios::FLOOR;
+use crate::analysis::rule::Outcome;
 use crate::analysis::selection::select;
 use crate::format::run_dir::stored::{of_contents, read_any};
 use crate::format::turn::{Noise, Turn};
@@ -16,7 +17,7 @@ use crate::pages::export::{others as other_exports, write as export};
 use crate::pages::page::write_of as write_page;
 use crate::pages::terminal::{short, tables};
 use crate::tables::answer::sentence;
-use crate::tables::comparison::{Conclusion, conclusion, text};
+use crate::tables::comparison::text;
 use crate::tables::ratio_list::{is_precise, reach};
 use crate::testing::{assert_has, cell_of, manifest, measured_cell, stored};
 use crate::{Cell, Output, Run};
@@ -195,50 +196,24 @@ fn three_rounds_in_turns_decide_a_comparison_unless_something_else_needs_a_test(
     );
     assert!(courses.points.values().flatten().any(|it| it.drift.is_some_and(|it| it.is_own)));
     for (after, expected) in [
-        (run(3, 9e4, 4e4), Conclusion::Worse),
-        (run(3, 6e4, 4e4), Conclusion::NotWorse),
-        (run(1, 9e4, 4e4), Conclusion::Unknown),
-        (failing, Conclusion::Unknown),
-        (undivided, Conclusion::Unknown),
+        (run(3, 9e4, 4e4), Outcome::Worse),
+        (run(3, 6e4, 4e4), Outcome::Passed),
+        (run(1, 9e4, 4e4), Outcome::CannotTell),
+        (failing, Outcome::CannotTell),
+        (undivided, Outcome::CannotTell),
     ] {
         let comparison = compare(&before, &after).unwrap();
-        assert_eq!(conclusion(&comparison), expected, "{}", comparison.answer());
+        assert_eq!(comparison.outcome(), expected, "{}", comparison.answer());
     }
 }
 
 #[test]
-fn a_loss_that_the_noise_of_the_baseline_hides_is_found_against_the_other_systems() {
-    let systems = ["raft", "multi-paxos", "epaxos", "pbft", "abd"];
-    let run = |speed: &dyn Fn(&str) -> f64| {
-        let mut cells = saturated(8, &systems.map(|system| (system, 6e4 * speed(system))));
-        cells.extend((1..=8).map(|round| {
-            let per_s = speed(FLOOR) * if round % 2 == 0 { 1.2e5 } else { 0.9e5 };
-            in_turns(Cell { load: "saturate".into(), ..cell_of(FLOOR, round, 0.0) }, 0..7, |_| per_s)
-        }));
+fn a_loss_is_worse_whatever_the_other_systems_lose() {
+    let run = |raft: f64, others: f64| {
+        let systems = [(FLOOR, 1.0), ("raft", raft), ("epaxos", others), ("pbft", others), ("abd", others)];
+        let cells = saturated(8, &systems.map(|(system, speed)| (system, 6e4 * speed)));
         Run { dir: "run".into(), manifest: manifest("headline"), cells }
     };
-    let worse = |speed: &dyn Fn(&str) -> f64| {
-        let figures = compare(&run(&|_| 1.0), &run(speed)).unwrap().figures;
-        Vec::from_iter(figures.into_iter().filter(|it| it.change == Change::Worse).map(|it| it.system))
-    };
-    assert_eq!(worse(&|system| if system == "pbft" { 0.85 } else { 1.0 }), ["pbft"]);
-    assert_eq!(worse(&|_| 0.7), [""; 0], "the machine is slower");
-    assert_eq!(worse(&|system| if system == "raft" { 3.0 } else { 1.0 }), [""; 0], "one other system gains");
-    let others_gain = |system: &str| if [FLOOR, "pbft"].contains(&system) { 1.0 } else { 1.2 };
-    assert_eq!(worse(&others_gain), [""; 0], "all other systems gain");
-}
-
-#[test]
-fn a_change_to_the_baseline_counts_if_its_own_or_its_shared_part_exceeds_the_threshold() {
-    let worse = |floor: f64, raft: f64, others: f64| {
-        let run = |[floor, raft, others]: [f64; 3]| {
-            let systems =
-                [(FLOOR, floor), ("raft", raft), ("epaxos", others), ("pbft", others), ("abd", others)];
-            let cells = saturated(8, &systems.map(|(system, speed)| (system, 6e4 * speed)));
-            Run { dir: "run".into(), manifest: manifest("headline"), cells }
-        };
-        let figures = compare(&run([1.0; 3]), &run([floor, raft, others])).unwrap().figures;
-        figures.iter().filter(|it| it.change == Change::Worse).count()
-    };
-    assert_eq!([worse(1.08, 0.96, 1.0), worse(1.0, 0.85, 1.0), worse(1.0, 0.85, 0.85)], [0, 1, 4]);
+    let worse = |others| compare(&run(1.0, 1.0), &run(0.82, others)).unwrap().count(Outcome::Worse);
+    assert_eq!([1.0, 0.905, 0.82].map(worse), [1, 1, 4]);
 }

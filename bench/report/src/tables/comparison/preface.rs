@@ -5,6 +5,9 @@ use serde_json::{Value, json};
 use crate::analysis::differences::{Difference, Setup, differences};
 use crate::tables::{markdown::plain, notes::paragraph};
 
+/// Most differences in a line. Two calibrations of a model differ in all their costs.
+const NAMED_MAX: usize = 12;
+
 /// What stands before the answer of `qlab compare`.
 #[derive(Debug)]
 pub struct Preface<'a> {
@@ -44,10 +47,11 @@ impl<'a> Preface<'a> {
         }
         let words = |it: &Difference| format!("{} {} instead of {}", it.condition, it.after, it.before);
         if !self.differences.is_empty() {
-            lines.push(format!(
-                "Conditions that differ: {}",
-                Vec::from_iter(self.differences.iter().map(words)).join("; ")
-            ));
+            let mut named = Vec::from_iter(self.differences.iter().take(NAMED_MAX).map(words));
+            if let more @ 1.. = self.differences.len() - named.len() {
+                named.push(format!("{more} more, which --json lists"));
+            }
+            lines.push(format!("Conditions that differ: {}", named.join("; ")));
         } else if lines.len() == self.runs.len() {
             lines.push("No recorded condition differs".to_owned());
         }

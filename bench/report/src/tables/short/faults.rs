@@ -11,7 +11,6 @@ use crate::View;
 use crate::analysis::{
     doubt::Doubt,
     quantity::{Quantity, Section},
-    rows::order,
 };
 use crate::format::{
     metrics::*,
@@ -37,7 +36,7 @@ pub(super) fn layout(view: &View<'_>, form: Form) -> Option<Layout> {
     let mut faults = Fault::all(lines);
     let outage =
         |it: &Fault<'_>| it.median(&Quantity::of_metric(UNAVAILABLE)).map_or(u64::MAX, |ns| ns as u64);
-    faults.sort_by_cached_key(|it| (order(&it.line.first.cell), it.place, outage(it)));
+    faults.sort_by_cached_key(|it| (it.line.first.order(), it.place, outage(it)));
     let kinds = faults.iter().map(|it| (&it.line.first.system, it.kind(), &it.line.first.load));
     let needs_places = BTreeSet::from_iter(kinds).len() < faults.len();
     let name = |it: &Fault<'_>| {

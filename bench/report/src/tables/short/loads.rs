@@ -58,17 +58,20 @@ fn of_service(
         Base::System(system) if system.len() <= BASE_IN_HEADING_MAX => format!("÷ {system}"),
         _ => RATIO.heading.to_owned(),
     };
-    let has_estimates = searches.iter().any(|it| it.estimate().is_some());
-    let capacity =
-        |it: &Configuration<'_>| it.capacity.as_ref().map(Capacity::estimated_entry).unwrap_or_default();
+    let has_estimates = searches.iter().any(Capacity::has_confidence);
+    let capacity = |it: &Configuration<'_>| it.capacity.as_ref().map(Capacity::entry).unwrap_or_default();
     // The range of the rounds must not stand under the heading of confidence intervals.
     let interval = |it: &Configuration<'_>| {
-        let is_estimate = it.capacity.as_ref().is_some_and(|it| it.estimate().is_some());
+        let is_estimate = it.capacity.as_ref().is_some_and(Capacity::has_confidence);
         number(if is_estimate == has_estimates { capacity(it).detail } else { String::new() })
     };
     let mut table = table
         .column(OPERATIONS, |(_, it)| figure(it.lines().next(), OPERATIONS))
         .if_known()
+        .figures(view.columns(Section::Futile), |(_, it), quantity| match (it.lines().next(), &it.capacity) {
+            (None, Some(capacity)) => capacity.figure(quantity),
+            (line, _) => figure(line, quantity.metric()),
+        })
         .titled(&heading, |(_, it)| match &it.ratio {
             Relation::None => number(ABSENT),
             Relation::Base => number(ratio(1.0)),
@@ -120,6 +123,7 @@ fn of_service(
     let mut layout = super::narrowed(table.layout(String::new()), &Vec::from_iter(expendable), view, width);
     let has = |heading: &str| layout.headings.iter().any(|it| it == heading);
     let mut parts = loads(all);
+    parts.extend(view.columns(Section::Futile).map(|it| format!("{}: {}", it.name(), it.metric().meaning)));
     parts.extend(has(&heading).then(|| format!("{heading}: {}", ratios_in_words(all, base))));
     if !searches.is_empty() {
         let is_bound =

@@ -79,7 +79,7 @@ fn the_values_of_an_option_are_compared_with_the_first_and_keep_their_units() {
 
 #[test]
 fn a_search_has_its_capacity_and_a_fault_its_outage() {
-    assert_begin(&rows(&[searched(1e3, 1), searched(2e3, 90)]), &["system|capacity|", "raft|1k–2k|"]);
+    assert_begin(&rows(&[searched(1e3, 1), searched(2e3, 90)]), &["system|capacity|", "raft|1.41k|1k–2k|"]);
     let rows = rows(&fault_run().0).join("\n");
     assert_has(&rows, &["system|fault|unavailable|recovered", "kill-leader|231 ms"]);
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use qlab_report::analysis::interval::{TurnFigure, ratio_of_rounds, ratio_of_turns};
 use qlab_report::analysis::quantity::Quantity;
+use qlab_report::analysis::rule::{ERROR_MAX, Widening};
 use qlab_report::format::turn::Turn;
 use qlab_report::statistics::{DIFFERENCES_MAX, Estimate, percent};
 use qlab_report::tables::builder::Table;
@@ -16,7 +17,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::NAMES;
-use super::means::{self, ERROR_MAX};
+use super::means;
 use crate::ab::ROUNDS_MIN;
 use crate::ab::round::{FAILED_SHARE_SLACK, keeps_up};
 use crate::ab::rule::{self, Answer, Change, Role, TAIL};
@@ -193,10 +194,11 @@ impl Row {
     }
 }
 
-/// The place of the row with the widest interval; `None` if a guarantee was violated, or if no row can have another round.
+/// The place of the undecided row in which the largest loss is not ruled out; `None` if the answer is known, or if no such row can have
+/// another round.
 ///
 /// A row in which the new version did not keep up comes first while it has few rounds. A stall of the disk can cause that too.
-pub(super) fn least_known(rows: &[Row]) -> Option<usize> {
+pub(super) fn least_known(rows: &[Row], chosen: Widening) -> Option<usize> {
     if rows.iter().any(Row::is_violated) {
         return None;
     }
@@ -205,19 +207,14 @@ pub(super) fn least_known(rows: &[Row]) -> Option<usize> {
     if let Some(place) = rows.iter().position(is_unconfirmed) {
         return Some(place);
     }
-    let (mut widest, mut width_max) = (None, 0.0);
-    for (place, row) in rows.iter().enumerate() {
-        if row.flaw().is_some() || row.rounds.len() >= DIFFERENCES_MAX {
-            continue;
-        }
-        for (_, figure) in row.primary_figures() {
-            let width = row.change(*figure, 1.0 - ERROR_MAX).map_or(0.0, |it| it.interval.end() - it.value);
-            if width > width_max {
-                (widest, width_max) = (Some(place), width);
-            }
-        }
-    }
-    widest
+    let judgement = Judgement::of(rows, chosen);
+    let is_open = |it: &&Figure<'_>| {
+        let has_room = it.row.is_some_and(|row| row.rounds.len() < DIFFERENCES_MAX);
+        has_room && it.change.role == Role::Primary && it.change.answer() == Answer::CannotTell
+    };
+    let open = judgement.figures.iter().filter(is_open).filter(|_| judgement.answer == Answer::CannotTell);
+    let row = open.max_by(|a, b| a.change.loss_max().total_cmp(&b.change.loss_max()))?.row?;
+    rows.iter().position(|it| std::ptr::eq(it, row))
 }
 
 /// A figure of one row, or its mean over several.
@@ -249,8 +246,8 @@ impl<'a> Figure<'a> {
     fn in_words(&self) -> String {
         let advice = match self.change.answer() {
             Answer::CannotTell => format!(
-                " A loss of {:.0} % is not ruled out: raise --rounds or --measure.",
-                100.0 * self.change.margin.exp_m1()
+                " A loss of {:.0} % is not ruled out: raise --max-time, --measure or --margin.",
+                100.0 * self.change.tolerance().margin
             ),
             _ => String::new(),
         };
@@ -265,7 +262,7 @@ impl<'a> Figure<'a> {
 }
 
 /// The means of the primary figures over all rows, and then over those of each system.
-fn means_of<'a>(rows: &'a [Row], figures: &[Figure<'_>], resolution: Option<f64>) -> Vec<Figure<'a>> {
+fn means_of<'a>(rows: &'a [Row], figures: &[Figure<'_>]) -> Vec<Figure<'a>> {
     let systems = BTreeSet::from_iter(rows.iter().map(|row| &row.offered.system[..]));
     let mut groups = vec![None];
     if systems.len() > 1 {
@@ -280,8 +277,7 @@ fn means_of<'a>(rows: &'a [Row], figures: &[Figure<'_>], resolution: Option<f64>
                     changes.push((&figure.change, row.rounds.len()));
                 }
             }
-            let margin = means::margin(changes.len(), rows.len(), resolution);
-            let mean = means::of(&changes, groups.len() * FIGURES.len(), margin);
+            let mean = means::of(&changes, groups.len() * FIGURES.len());
             all.extend(mean.map(|change| Figure { system, row: None, change }));
         }
     }
@@ -295,10 +291,11 @@ pub(super) struct Judgement<'a> {
     figures: Vec<Figure<'a>>,
     means: Vec<Figure<'a>>,
     not_judged: Vec<String>,
+    chosen: Widening,
 }
 
 impl<'a> Judgement<'a> {
-    pub(super) fn of(rows: &'a [Row], resolution: Option<f64>) -> Self {
+    pub(super) fn of(rows: &'a [Row], chosen: Widening) -> Self {
         let (mut answers, mut wanted, mut figures) = (Vec::new(), Vec::new(), Vec::new());
         let mut tails = Vec::new();
         for row in rows {
@@ -306,7 +303,9 @@ impl<'a> Judgement<'a> {
                 Some((answer, reason)) => answers.push((answer, format!("{}: {reason}.", row.name()))),
                 None => {
                     wanted.extend(row.primary_figures().iter().map(|figure| (row, *figure)));
-                    tails.extend(row.tail(rows.len()).map(|change| Figure::of(row, change)));
+                    tails.extend(
+                        row.tail(rows.len()).map(|change| Figure::of(row, Change { chosen, ..change })),
+                    );
                     // Turns may flatter a version, so its figures can only show that the new one is slower.
                     answers.extend(row.unsteady_version().map(|version| {
                         let reason = "does not sustain what it shows in turns: compare without --turns";
@@ -315,10 +314,9 @@ impl<'a> Judgement<'a> {
                 }
             }
         }
-        let margin = means::margin(1, rows.len(), resolution);
         for &(row, (metric, figure)) in &wanted {
             match row.primary(metric, figure, wanted.len()) {
-                Some(change) => figures.push(Figure::of(row, Change { margin, ..change })),
+                Some(change) => figures.push(Figure::of(row, Change { chosen, ..change })),
                 None => {
                     let state = if row.is_decided_by_pauses(metric) {
                         "set by pauses of the machine"
@@ -336,12 +334,14 @@ impl<'a> Judgement<'a> {
         figures.sort_by_key(|figure| {
             rows.iter().position(|row| figure.row.is_some_and(|own| std::ptr::eq(row, own)))
         });
-        let means = means_of(rows, &figures, resolution);
-        let deciding = means.iter().chain(&figures).filter(|figure| figure.change.decides());
-        answers.extend(deciding.map(|figure| (figure.change.answer(), figure.in_words())));
+        let means = means_of(rows, &figures);
+        let mut deciding =
+            Vec::from_iter(means.iter().chain(&figures).filter(|figure| figure.change.decides()));
+        deciding.sort_by(|a, b| b.change.loss_max().total_cmp(&a.change.loss_max()));
+        answers.extend(deciding.iter().map(|figure| (figure.change.answer(), figure.in_words())));
         let (answer, reason) = rule::decide(&answers, figures.iter().map(|figure| &figure.change))
             .unwrap_or((Answer::CannotTell, "the plan has no rows.".into()));
-        Self { answer, reason, figures, means, not_judged }
+        Self { answer, reason, figures, means, not_judged, chosen }
     }
 
     pub(super) fn report(&self) -> String {
@@ -358,11 +358,10 @@ impl<'a> Judgement<'a> {
             .titled("result", |it| word(it.change.answer().name()))
             .layout(caption.to_owned());
         let table = (!self.figures.is_empty()).then(|| console::table(&layout) + "\n");
-        let lines = self.not_judged.iter().map(|gap| format!("Not judged: {gap}")).chain([format!(
-            "{}: {}",
-            self.answer.name(),
-            self.reason
-        )]);
+        let lines = self.not_judged.iter().map(|gap| format!("Not judged: {gap}")).chain([
+            rule::tolerance_in_words(self.chosen),
+            format!("{}: {}", self.answer.name(), self.reason),
+        ]);
         table.into_iter().chain(lines.map(|line| console::paragraph(&line))).collect()
     }
 
@@ -375,6 +374,8 @@ impl<'a> Judgement<'a> {
                 "figure": it.change.name,
                 "change": it.estimate().value.exp_m1(),
                 "interval": [it.estimate().interval.start().exp_m1(), it.estimate().interval.end().exp_m1()],
+                "threshold": it.change.tolerance().threshold,
+                "margin": it.change.tolerance().margin,
                 "at_worst": it.change.worst().exp_m1(),
                 "answer": it.change.answer().name(),
             })

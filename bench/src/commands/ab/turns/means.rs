@@ -1,29 +1,16 @@
 //! The mean change of several rows: of each system, and of all.
 //!
-//! The time of a comparison is divided among its rows, so each of many rows is known less well than a single one. A mean of k among n
-//! rows must rule out a loss of 5 % × √(n / k). Noise shrinks by the same factor, so each needs about the same time.
+//! A mean shows a small loss that many rows share, which the interval of no single row proves. It excuses no row.
 
+use qlab_report::analysis::rule::ERROR_MAX;
 use qlab_report::statistics::{Estimate, student};
 
-use crate::ab::rule::{Change, MARGIN};
-
-/// The chance that any interval misses the truth.
-pub(super) const ERROR_MAX: f64 = 0.05;
-
-/// The loss that must be ruled out for `part` of `all` rows, as a logarithm. The user may want a finer `resolution`, or a coarser one.
-pub(super) fn margin(part: usize, all: usize, resolution: Option<f64>) -> f64 {
-    let usual = MARGIN * (all as f64 / part as f64).sqrt();
-    match resolution {
-        Some(share) if part == 1 => share.ln_1p(),
-        Some(share) => usual.min(share.ln_1p()),
-        None => usual,
-    }
-}
+use crate::ab::rule::Change;
 
 /// The mean of one figure of several rows, each with the number of its rounds, as one of so many `means`. `None` for fewer than two rows.
 ///
 /// Rows have clusters of their own, so their variances add up. The degrees of freedom are Welch and Satterthwaite's.
-pub(super) fn of(rows: &[(&Change, usize)], means: usize, margin: f64) -> Option<Change> {
+pub(super) fn of(rows: &[(&Change, usize)], means: usize) -> Option<Change> {
     let [(first, _), _, ..] = rows else { return None };
     let (count, mut sum, mut variance, mut spread) = (rows.len() as f64, 0.0, 0.0, 0.0);
     for (Change { alone, .. }, rounds) in rows {
@@ -38,5 +25,5 @@ pub(super) fn of(rows: &[(&Change, usize)], means: usize, margin: f64) -> Option
         let half_width = student::quantile(1.0 - ERROR_MAX / means as f64, freedom) * variance.sqrt() / count;
         Estimate { value, interval: value - half_width..=value + half_width }
     };
-    Some(Change { among_all: among(means), alone: among(1), margin, ..(*first).clone() })
+    Some(Change { among_all: among(means), alone: among(1), ..(*first).clone() })
 }

@@ -31,7 +31,7 @@ fn row(rounds: usize, throughput: f64, chance: &mut Pcg32) -> Row {
 }
 
 fn judge(rows: &[Row]) -> Judgement<'_> {
-    Judgement::of(rows, None)
+    Judgement::of(rows, Widening::default())
 }
 
 /// How many of 200 comparisons are SLOWER, FASTER and SAME.
@@ -59,12 +59,12 @@ fn equal_versions_differ_in_at_most_one_of_twenty_comparisons_however_many_rows_
 }
 
 #[test]
-fn with_a_resolution_a_loss_is_ruled_out_among_many_rows_as_in_its_row_alone() {
+fn a_loss_is_ruled_out_among_many_rows_as_in_its_row_alone() {
     let mut chance = Pcg32::seed_from_u64(1);
     let rows = Vec::from_iter((0..55).map(|place| row(20, if place == 0 { 0.95 } else { 1.0 }, &mut chance)));
     let worst = |rows| Vec::from_iter(judge(rows).figures.iter().map(|it| it.change.worst()));
     assert_eq!(worst(&rows), Vec::from_iter(rows.chunks(1).flat_map(worst)));
-    let Judgement { answer, figures, .. } = Judgement::of(&rows, Some(0.05));
+    let Judgement { answer, figures, .. } = judge(&rows);
     assert!(matches!(answer, Answer::Slower | Answer::CannotTell));
     assert!(figures[0].change.answer() != Answer::Same);
     assert!(figures.iter().filter(|it| it.change.answer() == Answer::Same).count() >= 155);
@@ -123,20 +123,70 @@ fn ending_with(code: u8, throughput: fn(usize) -> f64) -> usize {
 }
 
 #[test]
-fn many_rows_pass_unless_all_one_system_or_one_row_loses_its_margin() {
-    assert!(ending_with(0, |_| 1.0) >= 45);
+fn the_means_of_many_rows_show_a_shared_loss_and_excuse_no_row() {
     assert!(ending_with(1, |_| 0.95) >= 48);
     assert!(ending_with(1, |place| if place < 5 { 0.84 } else { 1.0 }) >= 48);
-    assert!(ending_with(0, |place| if place == 0 { 0.69 } else { 1.0 }) <= 2);
+    assert_eq!(ending_with(0, |place| if place == 0 { 0.9 } else { 1.0 }), 0);
+}
+
+fn next(rows: &[Row]) -> Option<usize> {
+    least_known(rows, Widening::default())
+}
+
+/// Of 100 comparisons with six rounds for each row and 25 further ones, those that are SLOWER, and those in which the throughput of the
+/// first row is SAME. That row has this factor.
+fn with_further_rounds(rows: usize, throughput: f64) -> [usize; 2] {
+    let (chance, mut counts) = (&mut Pcg32::seed_from_u64(1), [0; 2]);
+    let factor = |place| if place == 0 { throughput } else { 1.0 };
+    for _ in 0..100 {
+        let mut rows = Vec::from_iter((0..rows).map(|place| row(6, factor(place), chance)));
+        for _ in 0..25 {
+            let Some(place) = next(&rows) else { break };
+            rows[place].rounds.append(&mut row(1, factor(place), chance).rounds);
+        }
+        let judgement = judge(&rows);
+        counts[0] += usize::from(judgement.answer == Answer::Slower);
+        counts[1] += usize::from(judgement.figures[0].change.answer() == Answer::Same);
+    }
+    counts
 }
 
 #[test]
-fn the_next_round_goes_to_the_widest_interval_and_not_to_the_largest_change() {
+fn further_rounds_find_a_loss_in_one_of_nine_rows_and_seldom_one_that_is_none() {
+    let [slower, same] = with_further_rounds(9, 0.9);
+    assert!(slower >= 95 && same == 0, "{slower} {same}");
+    assert!(with_further_rounds(9, 1.0)[0] <= 5);
+}
+
+#[test]
+fn a_loss_as_large_as_the_margin_is_seldom_the_same_although_it_is_judged_after_each_round() {
+    assert!(with_further_rounds(1, 0.95)[1] <= 5);
+}
+
+#[test]
+fn the_next_round_goes_to_the_largest_loss_that_is_neither_proven_nor_ruled_out() {
     let chance = &mut Pcg32::seed_from_u64(1);
-    let mut rows = [row(19, 0.5, chance), row(3, 1.0, chance), row(20, 1.0, chance)];
-    assert_eq!([least_known(&rows), least_known(&rows[2..])], [Some(1), None]);
+    let mut rows = [row(3, 1.0, chance), row(3, 0.85, chance), row(20, 1.0, chance)];
+    assert_eq!([next(&rows), next(&rows[2..])], [Some(1), None]);
+    rows[2] = row(19, 0.5, chance);
+    assert_eq!(next(&rows), None, "the answer is known");
     rows[0].rounds[0].new.as_mut().unwrap().verdict = Verdict::Violated;
-    assert_eq!(least_known(&rows), None);
+    assert_eq!(next(&rows[..2]), None);
+}
+
+proptest::proptest! {
+    #![proptest_config(proptest::test_runner::Config::with_cases(64))]
+    #[test]
+    fn neither_a_larger_loss_nor_one_in_another_row_gives_a_milder_answer(seed: u64, own in 0.7..1.1, further in 0.7..1.0, other in 0.5..1.0) {
+        let answer = |own: f64, other: f64| {
+            let chance = &mut Pcg32::seed_from_u64(seed);
+            let rows = [own, other, other].map(|throughput| row(5, throughput, chance));
+            let order = [Answer::Faster, Answer::Same, Answer::CannotTell, Answer::Slower];
+            order.iter().position(|it| *it == judge(&rows).figures[0].change.answer())
+        };
+        proptest::prop_assert!(answer(own * further, 1.0) >= answer(own, 1.0));
+        proptest::prop_assert_eq!(answer(own, other), answer(own, 1.0));
+    }
 }
 
 #[test]
@@ -148,7 +198,7 @@ fn a_row_that_did_not_keep_up_gets_six_rounds_before_any_other_row() {
             pair.new.as_mut().unwrap().reasons.push(Reason::GeneratorBound);
         }
         assert_eq!(rows[1].flaw().map(|(answer, _)| answer), Some(Answer::Slower));
-        least_known(&rows)
+        least_known(&rows, Widening::default())
     };
-    assert_eq!([next(3, 2), next(5, 5), next(6, 4)], [Some(1), Some(1), Some(0)]);
+    assert_eq!([next(3, 2), next(5, 5), next(6, 4)], [Some(1), Some(1), None]);
 }
