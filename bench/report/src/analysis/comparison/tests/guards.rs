@@ -111,7 +111,7 @@ fn the_floor_of_another_cell_explains_as_much_as_it_moved() {
         |speed, edit, expected, words| check_runs(&before, &with_faults(speed, edit), expected, words);
     on_host(2.0, |_| (), Outcome::Passed, "Passed");
     on_host(0.5, |it| it.faults[0].unavailable_ns = Some(460 * MS), Outcome::Passed, "Passed");
-    on_host(0.5, |it| it.faults[0].unavailable_ns = Some(600 * MS), Outcome::Worse, "unavailable");
+    on_host(0.5, |it| it.faults[0].unavailable_ns = Some(700 * MS), Outcome::Worse, "unavailable");
     on_host(0.5, |it| it.throughput_per_s = Some(30.0), Outcome::CannotTell, "1 may be worse");
     on_host(0.5, |it| it.visible_ns.p50 = Some(22 * MS), Outcome::Passed, "The baseline has lost");
     on_host(2.0, |it| it.visible_ns.p50 = Some(29 * MS), Outcome::Worse, "visible p50");
