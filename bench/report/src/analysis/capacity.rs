@@ -298,9 +298,10 @@ pub fn capacities<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> Vec<Capacity
             let mut searches: Vec<Search<'_>> =
                 rounds.values().map(|cells| Search::of(cells, objective)).collect();
             searches.sort_by(|a, b| by_rate(a.passed_per_s(), b.passed_per_s()));
-            let first = rounds.values().next()?[0];
+            let windows = Vec::from_iter(rounds.into_values().flatten());
+            let first = windows[0];
             let (place, late_per_s) =
-                (first.place.without_rate()?, curve::late_per_s(first, objective, &fixed));
+                (first.place.without_rate()?, curve::late_per_s(&windows, objective, &fixed));
             Some((first.order_at(&place), Capacity { cell, system, objective, place, searches, late_per_s }))
         })
         .collect();
@@ -441,7 +442,7 @@ mod tests {
             per_s.unwrap().round()
         };
         assert_eq!(with_curve([1, 20, 30]), 1_888.0);
-        assert_eq!([[1, 1, 1], [1, 20, 1], [20, 20, 20]].map(with_curve), [4_400.0; 3]);
+        assert_eq!([[20, 20, 30], [1, 1, 1], [1, 20, 1]].map(with_curve), [944.0, 4_400.0, 4_400.0]);
     }
 
     #[test]

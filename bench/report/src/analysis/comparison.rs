@@ -28,7 +28,7 @@ pub(crate) use self::measured::Measured;
 pub use self::measured::ROUNDS_MIN;
 use self::{
     base::{base, difference},
-    figure::classify,
+    figure::{classify, has_other_queue},
     gaps::Lost,
     host::Floors,
     measured::side,
@@ -159,9 +159,14 @@ impl Collected {
         if before.is_disjoint(&after) {
             return self.left_out.add(gaps::without_figures(side(own), runs), side(own));
         }
-        let new = Vec::from_iter(after.difference(&before).filter(|it| is_primary(it)).cloned());
+        let new = Vec::from_iter(after.difference(&before).filter(|it| kind(it).is_some()).cloned());
         if !new.is_empty() {
             self.left_out.add(Omission::NewFigures(new), side(own));
+        }
+        let lost =
+            Vec::from_iter(before.difference(&after).filter(|it| kind(it) == Some(Kind::Secondary)).cloned());
+        if !lost.is_empty() {
+            self.left_out.add(Omission::LostFigures(lost), side(own));
         }
         for quantity in before {
             if let Some(kind) = kind(&quantity) {
@@ -201,6 +206,9 @@ fn has_other_recovery(runs: [&Measured<'_>; 2]) -> bool {
 
 fn conditions(runs: [&Measured<'_>; 2]) -> Vec<String> {
     let mut conditions = Vec::from_iter(changed_method(runs).into_iter().chain(pauses::sentence(runs)));
+    if runs[0].firsts().into_iter().any(|own| has_other_queue(own, None, runs)) {
+        conditions.push("the queues that saturate has chosen, so its latencies decide nothing".to_owned());
+    }
     if has_other_recovery(runs) {
         conditions.push("the meaning of \"recovered\", which is not compared".to_owned());
     }

@@ -77,6 +77,23 @@ impl Tolerance {
         }
     }
 
+    /// The rule for a metric that is too noisy to rule out a loss. It counts only if it is worse, or if its own interval lies beyond the
+    /// threshold.
+    pub fn judge_secondary(self, change: &Change) -> Option<Outcome> {
+        let least = change.loss(*change.alone.start()).min(change.loss(*change.alone.end()));
+        match self.judge(change) {
+            Outcome::Worse => Some(Outcome::Worse),
+            _ => (least > self.threshold).then_some(Outcome::CannotTell),
+        }
+    }
+
+    /// For a metric of this direction. A rate cannot fall by 100 % or more, so such a share stands for its factor: 100 % halves a rate.
+    pub fn of(self, better: Better) -> Self {
+        let own =
+            |share: f64| if better == Better::More && share >= 1.0 { share / (1.0 + share) } else { share };
+        Self { threshold: own(self.threshold), margin: own(self.margin) }
+    }
+
     /// With the numbers that the user has chosen. A margin that is not chosen keeps its distance from a raised threshold.
     pub fn with(self, chosen: Widening) -> Self {
         let threshold = chosen.threshold.unwrap_or(self.threshold);
@@ -152,6 +169,28 @@ mod tests {
         assert_eq!(outcome(Better::Less, 1.12, 0.01), Outcome::Worse);
         assert_eq!(outcome(Better::Less, 1.0, 0.19), Outcome::CannotTell);
         assert_eq!(USUAL.judge(&Change::without_interval(Better::Less, -1.0)), Outcome::CannotTell);
+    }
+
+    #[test]
+    fn no_tolerance_accepts_every_fall_of_a_rate() {
+        let wide = Tolerance { threshold: 1.0, margin: 3.0 };
+        assert_eq!(
+            [Better::More, Better::Less].map(|it| wide.of(it).in_words()),
+            ["50 % and 75 %", "100 % and 300 %"]
+        );
+    }
+
+    #[test]
+    fn a_secondary_metric_is_undecided_only_if_its_own_interval_lies_beyond_the_threshold() {
+        let outcome = |low: f64| {
+            USUAL.judge_secondary(&Change {
+                better: Better::Less,
+                value: 1.0,
+                alone: low..=2.0,
+                joint: -1.0..=3.0,
+            })
+        };
+        assert_eq!([0.05, 0.2].map(outcome), [None, Some(Outcome::CannotTell)]);
     }
 
     #[test]

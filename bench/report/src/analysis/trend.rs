@@ -240,7 +240,10 @@ impl Pair {
             Ok(comparison) => comparison,
             Err(reason) => return Self { gap: Some(reason), ..Self::default() },
         };
-        let mut pair = Self { gap: comparison.gaps.first().cloned(), ..Self::default() };
+        let unproven = comparison.figures.iter().find(|it| it.may_be_worse() && it.shown() != Outcome::Worse);
+        let unproven =
+            unproven.map(|it| format!("{} of {} in {} may be worse", it.quantity.name(), it.system, it.cell));
+        let mut pair = Self { gap: comparison.gaps.first().cloned().or(unproven), ..Self::default() };
         let has_only_floors = runs.iter().all(|run| run.has_only_floors());
         for figure in comparison.figures {
             let is_test = figure.is_tested() && (has_only_floors || !figure.is_of_floor());

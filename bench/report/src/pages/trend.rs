@@ -198,7 +198,7 @@ impl<'a> Trend<'a> {
     pub fn text(&self, width: Option<u16>, has_all: bool) -> String {
         let answer = paragraph(&self.answer(), width) + "\n";
         if !has_all {
-            let key = "÷: divided by the baseline of the same run. A course begins at 0. \
+            let key = "The course begins at 0. ÷: divided by the baseline of the same run. \
                        ! marks a change that the host does not explain. --all shows every metric.";
             let tables =
                 self.by_system().into_iter().map(|it| render(&it.labelled(&self.origin()), width) + "\n");
@@ -210,7 +210,7 @@ impl<'a> Trend<'a> {
         };
         let key = format!(
             "The course has the medians of the last {SHOWN_RUNS_MAX} runs, from 0, with a gap where parameters changed. Changes are the \
-             last {SHOWN_CHANGES_MAX} that qlab compare shows, each with its commit, or a drift with its first and last commit. ! marks a change \
+             last {SHOWN_CHANGES_MAX}, each with its commit, or a drift with its first and last commit. ! marks a change \
              that the host does not explain, and ÷ that of a ratio to a base, usually the baseline."
         );
         answer
@@ -527,6 +527,15 @@ mod tests {
         check(|cells| cells[1].verdict = crate::Verdict::Violated, "VIOLATED in 1 of 4 rounds");
         check(Vec::clear, "no common cell");
         assert!(answer(&stored(&[("a", 2.0, 1.0)])).ends_with("nothing was compared."));
+    }
+
+    #[test]
+    fn a_loss_that_is_neither_proven_nor_ruled_out_is_named() {
+        let mut runs = stored(&[("a", 100.0, 50.0); 2]);
+        for cell in runs[1].run.cells.iter_mut().filter(|it| it.system != FLOOR) {
+            cell.throughput_per_s = Some(if cell.round == 1 { 60.0 } else { 5.0 * f64::from(cell.round) });
+        }
+        assert!(answer(&runs).contains("throughput of raft in saturated may be worse"), "{}", answer(&runs));
     }
 
     #[test]

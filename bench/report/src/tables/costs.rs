@@ -68,6 +68,7 @@ impl CostComparison<'_> {
             "worse": worse,
             "better": better,
             "not_compared": self.not_compared(),
+            "added": Vec::from_iter(self.added.iter().map(|row| row.name())),
             "figures": Vec::from_iter(self.changes.iter().map(figure)),
         })
     }
@@ -141,10 +142,7 @@ impl CostComparison<'_> {
 }
 
 fn names(rows: &[&CostRow]) -> String {
-    match rows {
-        [row] => row.name(),
-        _ => format!("{} rows, such as {}", rows.len(), rows[0].name()),
-    }
+    Vec::from_iter(rows.iter().map(|row| row.name())).join("; ")
 }
 
 fn change(change: &CostChange<'_>) -> String {

@@ -71,6 +71,7 @@ fn response_times(quantity: &Quantity) -> Option<Times> {
 impl Record<'_> {
     fn figure(&self, quantity: &Quantity) -> Field {
         let value = match self.capacity {
+            Some(capacity) if quantity.is_capacity() => capacity.estimate().map(|it| it.value.exp()),
             Some(capacity) if quantity.is_of_search() => quantity.at_capacity(capacity),
             _ => quantity.joined(&self.line.cells),
         };

@@ -105,7 +105,7 @@ pub(crate) fn layout(view: &View<'_>) -> Option<Layout> {
             number(it.factors.get(resource.name()).map_or(ABSENT.to_owned(), |factor| it.change(*factor)))
         })
     });
-    let caption = "The change with twice as much of one resource on all machines. nearness: round trips take half as long. syncs: they take half as long";
+    let caption = "The change with twice as much of one resource on all machines. nearness: round trips take half as long. syncs: they take half as long. The change of a capacity is interpolated between the rates of the searches";
     (!all.is_empty()).then(|| table.layout(caption.to_owned()))
 }
 

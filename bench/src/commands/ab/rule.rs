@@ -1,7 +1,7 @@
 //! The answers of both modes of `qlab ab`, from the [rule](qlab_report::analysis::rule) that judges each figure.
 //!
 //! A version passes only if every *primary* figure passes. The other figures are *guards*: they are too noisy for that, so they decide only
-//! if they are worse. An answer that passes states the largest loss of each figure that is not ruled out.
+//! by a large loss. An answer that passes states the largest loss of each figure that is not ruled out.
 
 use qlab_report::Cell;
 use qlab_report::analysis::quantity::{Better, Quantity};
@@ -84,10 +84,11 @@ impl Change {
 
     pub(super) fn tolerance(&self) -> Tolerance {
         let usual = USUAL.with(self.chosen);
-        match self.role {
-            Role::Primary => usual,
-            Role::Guard { threshold } => Tolerance { threshold: threshold.max(usual.threshold), ..usual },
-        }
+        let threshold = match self.role {
+            Role::Primary => usual.threshold,
+            Role::Guard { threshold } => threshold.max(usual.threshold),
+        };
+        Tolerance { threshold, ..usual }.of(self.better)
     }
 
     /// Its joint interval reaches at least as far as the noise.
@@ -125,7 +126,7 @@ impl Change {
 
     /// Whether its answer counts for the version.
     pub(super) fn decides(&self) -> bool {
-        self.role == Role::Primary || self.answer() == Answer::Slower
+        self.role == Role::Primary || self.tolerance().judge_secondary(&self.estimated()).is_some()
     }
 }
 

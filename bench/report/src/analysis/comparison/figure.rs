@@ -46,16 +46,8 @@ pub(super) fn classify(
     quantity: &Quantity,
     runs: [&Measured<'_>; 2],
 ) -> (Nature, Option<Kind>) {
-    let has_same_queue = |side| {
-        let [before, after] = runs.map(|run| run.rounds_of(side).next().and_then(|it| it.outstanding));
-        before == after
-    };
-    let is_of_queue = quantity.times().is_some() && own.is_saturating();
-    // Under `saturate`, a latency follows the queue that each run has chosen.
-    let rule = match is_of_queue && !base.into_iter().chain([side(own)]).all(has_same_queue) {
-        true => Nature::Context,
-        false => quantity.nature_in(own),
-    };
+    let is_of_queue = quantity.times().is_some() && has_other_queue(own, base, runs);
+    let rule = if is_of_queue { Nature::Context } else { quantity.nature_in(own) };
     // One operation at a time shares nothing, unless a store exchanges its writes in rounds. A mix is drawn by chance, and a program
     // may send messages by a timer.
     let is_exact = own.load == "closed:1"
@@ -64,6 +56,15 @@ pub(super) fn classify(
         && own.read_fraction.fract() == 0.0
         && floor_of(&own.system) == FLOOR;
     (rule, Kind::of(quantity, rule, is_exact))
+}
+
+/// Whether the runs have chosen different queues for the load `saturate`, in a row or in its base. Its latencies follow that queue.
+pub(super) fn has_other_queue(own: &Cell, base: Option<Side<'_>>, runs: [&Measured<'_>; 2]) -> bool {
+    let differs = |side| {
+        let [before, after] = runs.map(|run| run.rounds_of(side).next().map(|it| it.outstanding));
+        before.zip(after).is_some_and(|(before, after)| before != after)
+    };
+    own.is_saturating() && base.into_iter().chain([side(own)]).any(differs)
 }
 
 impl Figure {
@@ -76,7 +77,7 @@ impl Figure {
     ) -> Option<Self> {
         let (side, (rule, kind)) = (side(own), classify(own, base, &quantity, runs));
         let rounds_min = runs[0].rounds_min(side).max(runs[1].rounds_min(side));
-        let lowering = |side| runs[0].lowering(side).hypot(runs[1].lowering(side));
+        let lowering = |side| runs[1].lowering(side) - runs[0].lowering(side);
         let mut absolute = Shift::of(&runs.map(|run| run.values(side, &quantity)), &quantity, rounds_min)?;
         if kind == Some(Kind::Count) {
             absolute.make_exact();
@@ -88,12 +89,12 @@ impl Figure {
             && (shift.has_interval() || !absolute.has_interval())
         {
             if quantity.is_capacity() {
-                shift.add_error(lowering(side).hypot(lowering(base)));
+                shift.lowering = lowering(side) - lowering(base);
             }
             relative = Some((name_of_base(side, base).to_owned(), shift));
         }
         if quantity.is_capacity() {
-            absolute.add_error(lowering(side));
+            absolute.lowering = lowering(side);
         }
         Some(Self {
             cell: own.cell.clone(),
@@ -113,10 +114,10 @@ impl Figure {
 
     /// What it counts for the exit code; `None` if it decides nothing. A change that may be the host's proves nothing.
     pub fn outcome(&self) -> Option<Outcome> {
-        let shown = self.shown();
-        if self.is_gauge || self.kind? == Kind::Secondary && shown != Outcome::Worse {
-            return None;
-        }
+        let shown = match self.kind.filter(|_| !self.is_gauge)? {
+            Kind::Secondary => self.tolerance().judge_secondary(&self.own_change(self.deciding()))?,
+            _ => self.shown(),
+        };
         Some(match shown {
             Outcome::Worse if !self.is_attributable() => Outcome::CannotTell,
             Outcome::Better if !self.is_attributable() => Outcome::Passed,
@@ -145,7 +146,7 @@ impl Figure {
 
     /// A difference within the precision of the figure is no loss.
     fn tolerance_of(&self, kind: Kind) -> Tolerance {
-        let Tolerance { threshold, margin } = kind.tolerance(self.chosen);
+        let Tolerance { threshold, margin } = kind.tolerance(self.chosen).of(self.quantity.better());
         let precision = self.absolute.share_of(self.quantity.slack());
         Tolerance { threshold: threshold.max(precision), margin: margin.max(precision) }
     }

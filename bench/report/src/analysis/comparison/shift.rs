@@ -23,6 +23,8 @@ pub(crate) struct Shift {
     offset: f64,
     /// `None` with too few rounds.
     difference: Option<Difference>,
+    /// The logarithm by which the curves of the runs have lowered the change of a capacity. The intervals also hold without it.
+    pub(super) lowering: f64,
 }
 
 impl Shift {
@@ -49,6 +51,7 @@ impl Shift {
             rounds,
             better: quantity.better(),
             offset: 0.0,
+            lowering: 0.0,
             difference: after.since(before).filter(|_| rounds >= rounds_min),
         })
     }
@@ -56,13 +59,6 @@ impl Shift {
     /// For a count that no noise moves, so that one round decides.
     pub(super) fn make_exact(&mut self) {
         self.difference = Some(Difference { value: self.estimate(), variance: 0.0, freedom: 1 });
-    }
-
-    /// For a value that is uncertain by this logarithm, besides the spread of its rounds.
-    pub(super) fn add_error(&mut self, error: f64) {
-        if let Some(difference) = &mut self.difference {
-            difference.variance += error.powi(2);
-        }
     }
 
     /// The logarithm of the ratio of its values; infinite if one is 0.
@@ -95,7 +91,8 @@ impl Shift {
         let Some(difference) = self.difference else { return Change::without_interval(self.better, value) };
         let among = |metrics: usize| {
             let interval = difference.estimate(1.0 - ERROR_MAX / metrics as f64).interval;
-            interval.start().min(value)..=interval.end().max(value)
+            interval.start().min(value) + self.lowering.min(0.0)
+                ..=interval.end().max(value) + self.lowering.max(0.0)
         };
         Change { better: self.better, value, alone: among(1), joint: among(metrics) }
     }

@@ -1,7 +1,7 @@
 //! Which figures of two runs decide, and the threshold and the margin of each.
 
 use crate::analysis::{
-    quantity::{Nature, Quantity},
+    quantity::{Better, Nature, Quantity},
     rule::{Tolerance, Widening},
 };
 
@@ -37,9 +37,9 @@ impl Kind {
         let pair = |threshold, margin| Tolerance { threshold, margin };
         match self {
             // Runs of one program have differed by 11 %.
-            Self::Throughput => pair(0.11, 0.2).with(chosen),
+            Self::Throughput => pair(0.11, 0.2).with(chosen).of(Better::More),
             // The rates of a search are up to 16 % apart.
-            Self::Capacity => pair(0.16, 0.4).widened(chosen),
+            Self::Capacity => pair(0.16, 0.4).widened(chosen).of(Better::More),
             Self::Median => pair(0.2, 0.5).widened(chosen),
             Self::Tail => pair(0.25, 1.0).widened(chosen),
             // Heartbeats and the edges of the window cause 1 %.

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{other_switches, shared_parameters, varying};
+use super::{counted, other_switches, shared_parameters, varying};
+use crate::analysis::floors::floor_of;
 use crate::format::{cell::ROTATING_ROLES, metrics};
 use crate::{Cell, Durability};
 
@@ -22,6 +23,16 @@ pub(crate) fn parameters_in_words<'a>(cells: impl IntoIterator<Item = &'a Cell>)
     let mut parts = vec![shared_parameters(cells.iter().copied())];
     parts.extend(labelled(&cells, |cell| options(cell, !are_switches_shared)));
     parts.extend(labelled(&cells, |cell| varying.iter().filter_map(|it| it.in_words(cell)).collect()));
+    let is_replicated = |cell: &Cell| cell.system != floor_of(&cell.system) && cell.replicas > 0;
+    let mut sizes = BTreeMap::new();
+    // A caption names the size of a system that has only one before all else.
+    if cells
+        .iter()
+        .any(|it| is_replicated(it) && *sizes.entry(&it.system).or_insert(it.replicas) != it.replicas)
+    {
+        let replicated = Vec::from_iter(cells.iter().copied().filter(|it| is_replicated(it)));
+        parts.extend(labelled(&replicated, |cell| vec![counted(&cell.replicas.to_string(), "replica")]));
+    }
     parts.retain(|part| !part.is_empty());
     parts.join("; ")
 }
@@ -110,6 +121,7 @@ mod tests {
         for cell in &mut cells {
             match (&cell.cell[..], &cell.system[..]) {
                 ("large", _) => cell.value_bytes = 1_000,
+                ("quick", "raft") => cell.replicas = 7,
                 ("quick", "abd") => cell.durability = Some(Durability::Memory),
                 ("plain", "raft") => _ = cell.switches.insert("raft.reads".into(), "log".into()),
                 _ => {}
@@ -118,6 +130,7 @@ mod tests {
         let caption = parameters_in_words(&cells);
         let parts = [
             "abd in quick: durability=memory",
+            "raft in quick: 7 replicas",
             "plain: raft.reads=log",
             "plain, quick: values of 256 B",
             "; large: values of 1",

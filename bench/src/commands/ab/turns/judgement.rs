@@ -210,7 +210,7 @@ pub(super) fn least_known(rows: &[Row], chosen: Widening) -> Option<usize> {
     let judgement = Judgement::of(rows, chosen);
     let is_open = |it: &&Figure<'_>| {
         let has_room = it.row.is_some_and(|row| row.rounds.len() < DIFFERENCES_MAX);
-        has_room && it.change.role == Role::Primary && it.change.answer() == Answer::CannotTell
+        has_room && it.change.decides() && it.change.answer() == Answer::CannotTell
     };
     let open = judgement.figures.iter().filter(is_open).filter(|_| judgement.answer == Answer::CannotTell);
     let row = open.max_by(|a, b| a.change.loss_max().total_cmp(&b.change.loss_max()))?.row?;
