@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use qlab_report::format::profile::{Component, Role};
 
-use crate::hosts::{LOGIN, hosts};
+use crate::hosts::{LOGIN, some_hosts};
 use crate::{
     End, await_replica, cells, entries, qlab, qlab_in, run, run_dir, sorted, stored, temp_dir, wait_until,
 };
@@ -45,7 +45,7 @@ fn a_process_is_named_for_its_role() {
 #[ignore = "needs perf, and the right to sample"]
 fn every_role_is_sampled_with_its_callers_here_and_on_other_hosts() {
     let dir = temp_dir();
-    for flags in [String::new(), format!("--hosts {}", hosts(dir.path(), LOGIN))] {
+    for flags in [String::new(), format!("--hosts {}", some_hosts(4, dir.path(), LOGIN))] {
         let printed = run(&format!("--system pbft {LOAD} --profile {flags}"), &dir.path().join("out"));
         let [row] = sorted(cells(&printed));
         let roles = Vec::from_iter(row.profile.iter().map(|it| it.role));
