@@ -60,7 +60,7 @@ impl Raft {
 
     pub(crate) fn on_timeout(&mut self, now: Time, effects: &mut Effects<Self>) {
         if let Role::Leader(leader) = &mut self.role {
-            if leader.deadline() > now {
+            if leader.heartbeat_at > now {
                 return;
             }
             if leader.has_lost_quorum(now, self.memberships.latest(), self.config.election_timeout_max) {

@@ -25,7 +25,7 @@ impl Raft {
         let Role::Leader(leader) = &mut self.role else { return };
         // The leader itself counts as having replied to every round, so a cluster of one replica needs no reply.
         let answered = leader.quorum_of(u64::MAX, self.memberships.latest(), |peer| peer.window.round());
-        leader.requests.reads.confirm(answered);
+        leader.requests.reads.confirm(now, answered);
         // Until the first entry of its term is committed, a leader may not know every committed entry (thesis §6.4, step 1).
         let has_committed_in_term = leader.has_committed_in_term(self.commit);
         if !mutant!(has_committed_in_term, "raft: a leader answers reads before its first commit", true) {

@@ -27,7 +27,7 @@ pub(crate) struct Leader {
     peers: Vec<Peer>,
     /// The first entry of this term, a no-op; `None` until the first flush.
     first_of_term: Option<Index>,
-    heartbeat_at: Time,
+    pub(crate) heartbeat_at: Time,
     heartbeat_due: bool,
     pub(crate) handover: Handover,
     pub(crate) change: Option<Change>,
@@ -109,7 +109,7 @@ impl Raft {
     pub(crate) fn replicate(&mut self, now: Time, effects: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let is_heartbeat_due = std::mem::take(&mut leader.heartbeat_due);
-        let round = if is_heartbeat_due || leader.requests.reads.want_round() {
+        let round = if is_heartbeat_due || leader.requests.reads.want_round(now) {
             leader.requests.reads.begin_round(now)
         } else {
             0
@@ -327,9 +327,9 @@ impl Leader {
         self.peers.extend(new.iter().map(|node| Peer::new(node, now, last.next())));
     }
 
-    /// When the next heartbeat is due.
+    /// When the next heartbeat is due, or the next round for reads.
     pub(crate) fn deadline(&self) -> Time {
-        self.heartbeat_at
+        self.requests.reads.overlap_at().into_iter().fold(self.heartbeat_at, Time::min)
     }
 
     /// Schedules a heartbeat for the next flush. Ends a leadership transfer whose successor was not elected in time.

@@ -72,3 +72,12 @@ fn a_distant_cluster_carries_more_than_the_smallest_window_in_a_round_trip() {
         assert_eq!(limiting_share(&row), None, "{system}");
     }
 }
+
+#[test]
+fn a_read_between_distant_sites_takes_little_more_than_one_round_trip() {
+    for (system, per_s) in [("raft", 2_000), ("raft", 100), ("multi-paxos", 2_000), ("multi-paxos", 100)] {
+        let cell = format!("system = '{system}'\nkeys = 10\nread_fraction = 1.0\nload = 'open:{per_s}'");
+        let longest_ns = distant("3s", &cell).response_ns.max.unwrap();
+        assert!((80_000_000..93_000_000).contains(&longest_ns), "{cell}: {longest_ns}");
+    }
+}

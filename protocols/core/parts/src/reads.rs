@@ -8,6 +8,10 @@
 //!   relies on clocks).
 //!
 //! Each protocol defines how many replicas are enough, and what else must hold. This module keeps the reads and counts the rounds.
+//!
+//! Nearby, one round is under way at a time, and the reads that arrive meanwhile share the next. Over a long round trip that would cost a
+//! read half a round trip on average, so rounds overlap there. Safety does not depend on when a round begins: a read needs an answer to a
+//! round that began after it arrived, and an answer confirms only its own round and earlier ones.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -19,6 +23,12 @@ use crate::intake::weight;
 
 /// Rounds whose start times are kept. Forgetting older ones only makes the lease look shorter.
 const OPEN_ROUNDS_MAX: Knob = Knob { usual: 64, tiny: 2 };
+/// Rounds overlap if no round of this leader was confirmed faster than this. Queues lengthen a round, so only the fastest shows the distance.
+const DISTANT: Duration = Duration::from_millis(1);
+/// Most rounds that reads begin in one round trip. They begin at equal distances, so a read waits for up to this part of a round trip.
+const ROUNDS_PER_TRIP: u32 = 8;
+/// Reads begin no round while so many are unanswered. That leaves room for the periodic heartbeats of a long round trip.
+const OVERLAP_MAX: usize = 2 * ROUNDS_PER_TRIP as usize;
 
 /// A leader's waiting reads, and its rounds of heartbeats.
 #[derive(Debug, Default)]
@@ -33,6 +43,8 @@ pub struct WaitingReads {
     open_rounds: VecDeque<(u64, Time)>,
     /// The last round that enough replicas have answered, with its start time.
     confirmed: Option<(u64, Time)>,
+    /// The shortest time in which a round was confirmed.
+    round_trip: Option<Duration>,
     /// The leader has asked a successor to take over. The successor need not wait for the lease to end, even if this leader has
     /// resumed.
     lease_given_up: bool,
@@ -78,11 +90,24 @@ impl WaitingReads {
         self.bytes
     }
 
-    /// Whether a read needs a round that has not begun. Only one round is under way at a time: reads that arrive meanwhile share
-    /// the next.
+    /// Whether a round should begin for the reads that wait.
     #[must_use]
-    pub fn want_round(&self) -> bool {
-        self.open_rounds.is_empty() && self.queue.back().is_some_and(|read| read.round > self.round)
+    pub fn want_round(&self, now: Time) -> bool {
+        self.needs_round() && self.open_rounds.is_empty() || self.overlap_at().is_some_and(|at| at <= now)
+    }
+
+    /// When a round should begin although others are under way. The leader must flush then.
+    #[must_use]
+    pub fn overlap_at(&self) -> Option<Time> {
+        let round_trip = self.round_trip.filter(|it| *it >= DISTANT)?;
+        let (_, began) = self.open_rounds.back()?;
+        let has_room = self.open_rounds.len() < OVERLAP_MAX.min(OPEN_ROUNDS_MAX.get());
+        (self.needs_round() && has_room).then(|| *began + round_trip / ROUNDS_PER_TRIP)
+    }
+
+    /// Whether a read needs a round that has not begun.
+    fn needs_round(&self) -> bool {
+        self.queue.back().is_some_and(|read| read.round > self.round)
     }
 
     /// Begins a round. Returns its number.
@@ -102,9 +127,11 @@ impl WaitingReads {
     }
 
     /// Notes that enough replicas have answered every round up to `answered`.
-    pub fn confirm(&mut self, answered: u64) {
-        while let Some(round) = self.open_rounds.pop_front_if(|(round, _)| *round <= answered) {
-            self.confirmed = Some(round);
+    pub fn confirm(&mut self, now: Time, answered: u64) {
+        while let Some((round, began)) = self.open_rounds.pop_front_if(|(round, _)| *round <= answered) {
+            let took = now.since(began);
+            self.round_trip = Some(self.round_trip.map_or(took, |shortest| shortest.min(took)));
+            self.confirmed = Some((round, began));
         }
     }
 
@@ -145,16 +172,42 @@ mod tests {
 
     const LEASE: Duration = Duration::from_nanos(100);
 
-    #[test]
-    fn reads_that_arrive_during_a_heartbeat_round_share_the_next_round() {
+    const MS: u64 = 1_000_000;
+
+    /// Reads after rounds that took so long, with a round that began at 1 s and is under way, and a read that arrived after it.
+    fn after_rounds(round_trips_ns: &[u64]) -> WaitingReads {
         let mut reads = WaitingReads::default();
+        for &ns in round_trips_ns {
+            let round = reads.begin_round(Time(0));
+            reads.confirm(Time(ns), round);
+        }
+        reads.begin_round(Time(1_000 * MS));
         reads.push(Ticket(1), Batch::default());
-        assert!(reads.want_round());
-        let first = reads.begin_round(Time(5));
-        reads.push(Ticket(2), Batch::default());
-        assert!(!reads.want_round(), "a round is in progress");
-        reads.confirm(first);
-        assert!(reads.want_round(), "the second read arrived after the first round began");
+        reads
+    }
+
+    #[test]
+    fn nearby_reads_that_arrive_during_a_round_share_the_next_one_even_if_queues_have_grown() {
+        for round_trips_ns in [&[][..], &[MS / 2, 50 * MS]] {
+            let (mut reads, later) = (after_rounds(round_trips_ns), Time(2_000 * MS));
+            assert!(!reads.want_round(later) && reads.overlap_at().is_none(), "a round is under way");
+            reads.confirm(later, reads.round());
+            assert!(reads.want_round(later), "the read arrived after that round began");
+        }
+    }
+
+    #[test]
+    fn distant_rounds_begin_an_eighth_of_a_round_trip_apart_while_reads_need_them() {
+        let mut reads = after_rounds(&[16 * MS]);
+        for eighth in 1..16 {
+            let at = Time((1_000 + 2 * eighth) * MS);
+            assert_eq!(reads.overlap_at(), Some(at));
+            assert!(!reads.want_round(Time(at.0 - 1)) && reads.want_round(at));
+            reads.begin_round(at);
+            assert_eq!(reads.overlap_at(), None, "every read has its round");
+            reads.push(Ticket(1), Batch::default());
+        }
+        assert!(!reads.want_round(Time(9_000 * MS)), "sixteen rounds are unanswered");
     }
 
     #[test]
@@ -164,7 +217,7 @@ mod tests {
         reads.begin_round(Time(1000));
         let second = reads.begin_round(Time(1050));
         reads.begin_round(Time(1090));
-        reads.confirm(second);
+        reads.confirm(Time(1100), second);
         assert!(reads.has_lease(Time(1149), LEASE) && !reads.has_lease(Time(1150), LEASE));
         reads.give_up_lease();
         assert!(!reads.has_lease(Time(1051), LEASE));

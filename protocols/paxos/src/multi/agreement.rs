@@ -160,7 +160,7 @@ impl MultiPaxos {
     pub(super) fn replicate(&mut self, now: Time, effects: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let is_heartbeat_due = std::mem::take(&mut leader.heartbeat_due);
-        if is_heartbeat_due || leader.requests.reads.want_round() {
+        if is_heartbeat_due || leader.requests.reads.want_round(now) {
             let round = leader.requests.reads.begin_round(now);
             for stream in &leader.streams {
                 let (ballot, commit, oldest) =
@@ -352,10 +352,10 @@ impl Leader {
         }
     }
 
-    /// When the next heartbeat is due, or the next value that must go to all acceptors.
+    /// When the next heartbeat is due, the next round for reads, or the next value that must go to all acceptors.
     pub(crate) fn deadline(&self, config: &Config) -> Time {
         let hedge = config.thrifty.and_then(|delay| self.next_hedge(delay));
-        hedge.map_or(self.heartbeat_at, |hedge| hedge.min(self.heartbeat_at))
+        hedge.into_iter().chain(self.requests.reads.overlap_at()).fold(self.heartbeat_at, Time::min)
     }
 
     /// Schedules a heartbeat for the next flush. Ends a leadership transfer whose successor was not elected in time. If sending

@@ -23,7 +23,7 @@ impl MultiPaxos {
         let Role::Leader(leader) = &mut self.role else { return };
         let answered = leader.answered_by(intersecting_quorum);
         mutant!("multi-paxos: a leader answers reads without confirming its leadership", answered = u64::MAX);
-        leader.requests.reads.confirm(answered);
+        leader.requests.reads.confirm(now, answered);
         let inherited_are_chosen = self.chosen >= leader.inherited_last();
         mutant!(READS_BEFORE_CHOSEN, inherited_are_chosen = true);
         if !inherited_are_chosen {
