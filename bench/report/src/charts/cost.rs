@@ -23,7 +23,8 @@ const BARS_MAX: usize = 24;
 /// Under the load by which the chart of ratios compares the systems: the closed loop, or else the capacity, or else the open loop.
 pub(crate) fn draw_on(sheet: Sheet<'_>, view: &View<'_>) -> Option<String> {
     let (mut all, _) = configurations(view);
-    let kinds: [for<'c> fn(&'c Configuration<'_>) -> Option<Vec<&'c Cell>>; 3] = [
+    type Kind = for<'c> fn(&'c Configuration<'_>) -> Option<Vec<&'c Cell>>;
+    let kinds: [Kind; 3] = [
         |it| Some(it.closed.as_ref()?.cells.clone()),
         |it| Some(vec![it.capacity.as_ref()?.passed()?]),
         |it| Some(it.open.as_ref()?.cells.clone()),
