@@ -47,8 +47,13 @@ pub(super) struct Conditions {
 
 impl Conditions {
     pub(super) fn draw(system: System, seed: u64) -> anyhow::Result<Self> {
+        Self::draw_sizes(system, seed, true)
+    }
+
+    /// Unless `may_mix`, all values have the largest size that the seed draws.
+    pub(super) fn draw_sizes(system: System, seed: u64, may_mix: bool) -> anyhow::Result<Self> {
         let mut chance = Pcg64::seed_from_u64(seed);
-        let mut cell = draw_cell(system, &mut chance, &mut Pcg64::seed_from_u64(!seed));
+        let mut cell = draw_cell(system, may_mix, &mut chance, &mut Pcg64::seed_from_u64(!seed));
         let point_of = |cell: &str| anyhow::Ok(plan(seed, cell, "", "load = 'closed:1'")?.points.remove(0));
         let point = point_of(&cell)?;
         let machine = Machine::draw(&point, stretch(&point), &mut chance);
@@ -135,7 +140,7 @@ fn stretch(point: &Point) -> f64 {
 /// values and many connections are rare, because they take long to simulate.
 ///
 /// `own_chance` draws the operations that only some systems have.
-fn draw_cell(system: System, chance: &mut Pcg64, own_chance: &mut Pcg64) -> String {
+fn draw_cell(system: System, may_mix: bool, chance: &mut Pcg64, own_chance: &mut Pcg64) -> String {
     let value_bytes: u32 =
         16 << pick(&[0, 0, 0, 1, 1, 2, 2, 3, 3, 4, 4, 4, 5, 5, 6, 6, 7, 8, 9, 10, 11, 12, 13], chance);
     let is_larger = chance.random_ratio(1, if value_bytes < LARGE_BYTES { 3 } else { 10 });
@@ -171,7 +176,7 @@ fn draw_cell(system: System, chance: &mut Pcg64, own_chance: &mut Pcg64) -> Stri
             cell += &format!("delete_fraction = {:.2}\n", DELETED_SHARE * (1.0 - read_fraction));
         }
         // The laws count the mean size, from which a short run could stray far if large values were rare.
-        let is_mixed = value_bytes >= MIXED_BYTES_MIN && own_chance.random_ratio(1, 4);
+        let is_mixed = may_mix && value_bytes >= MIXED_BYTES_MIN && own_chance.random_ratio(1, 4);
         let small = if is_mixed { "16:50%+" } else { "" };
         cell += &format!("value_bytes = '{small}{value_bytes}'\n");
     }

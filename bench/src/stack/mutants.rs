@@ -24,7 +24,8 @@ fn every_mutant_breaks_its_law_in_a_seed_that_keeps_all_laws_without_it() {
     let (dir, interrupt) = (tempfile::tempdir().unwrap(), Interrupt::default());
     let mut missed = Vec::new();
     for (mutant, system, first_seed, law) in MUTANTS.iter().copied() {
-        let mut conditions = Conditions::draw(system.parse().unwrap(), first_seed).unwrap();
+        // Tiny values among the others would leave room on a link that must be full.
+        let mut conditions = Conditions::draw_sizes(system.parse().unwrap(), first_seed, false).unwrap();
         let mut broken = |mutant, seed| {
             activate(mutant);
             conditions.seed = seed;
