@@ -56,7 +56,7 @@ fn readers() -> Vec<(&'static str, String, &'static str)> {
         ),
         ("history.jsonl", HISTORY.into(), "check --model kv"),
         ("history.txt", ROWS.into(), "check --model register"),
-        ("table.csv", cells, "compare --json table.csv"),
+        ("table.csv", cells, "compare --json --margin 300% table.csv"),
         ("costs.csv", costs, "compare --json --costs costs.csv"),
     ]
 }
@@ -108,7 +108,7 @@ fn every_reader_reads_each_form_of_a_file_correctly_or_names_the_cause() {
         };
         let plain = read(text.as_bytes());
         assert!(
-            !text.is_ascii() && matches!(plain.code, Some(0 | 1 | 3)) && !plain.stdout.is_empty(),
+            !text.is_ascii() && matches!(plain.code, Some(0 | 1)) && !plain.stdout.is_empty(),
             "{name}: {plain}"
         );
         for (form, bytes, cause) in forms(&text) {
