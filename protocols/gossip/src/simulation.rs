@@ -104,21 +104,21 @@ fn node_config(chance: &mut Pcg32) -> Config {
     }
 }
 
-/// A random operation on an object.
+/// A random operation on an object. Those that use a dot are frequent, so that one often follows a restart before any gossip arrives.
 fn operate(node: &mut Node, now: Time, chance: &mut Pcg32) {
     let some_bytes = |chance: &mut Pcg32| Bytes::from(vec![chance.random_range(0..20_u8); 30]);
     let name = Bytes::from_static(b"object");
     // An operation is refused if it does not fit any more. The laws are about accepted ones.
-    let _ = match chance.random_range(0..11) {
+    let _ = match chance.random_range(0..15) {
         0 => node.operate(&name, Operation::Grow(some_bytes(chance))),
         1 => node.operate(&name, Operation::Count(chance.random_range(0..9))),
         2 => node.operate(&name, Operation::Increment(chance.random_range(0..9))),
         3 => node.operate(&name, Operation::Decrement(chance.random_range(0..9))),
         4 => node.operate(&name, Operation::WriteLast { time: now.0, value: some_bytes(chance) }),
-        5 => node.operate(&name, Operation::Write(some_bytes(chance))),
-        6 => node.operate(&name, Operation::Add(some_bytes(chance))),
-        7 => node.operate(&name, Operation::Remove(some_bytes(chance))),
-        8 => node.delete(now, own_name(chance)),
+        5..8 => node.operate(&name, Operation::Write(some_bytes(chance))),
+        8..11 => node.operate(&name, Operation::Add(some_bytes(chance))),
+        11 => node.operate(&name, Operation::Remove(some_bytes(chance))),
+        12 => node.delete(now, own_name(chance)),
         _ => {
             let name = own_name(chance);
             node.set(name, some_bytes(chance))
