@@ -1,11 +1,11 @@
 //! The three phases: pre-prepare, prepare, commit (OSDI '99 §4.2).
 //!
-//! An entry costs the same signatures, syncs and messages however few requests it has. So while entries are in flight, the next one waits
+//! An entry costs the same syncs and messages however few requests it has. So while entries are in flight, the next one waits
 //! for requests: see `batch_deadline`. That decides only when a primary proposes, on which no point of the safety argument depends. The wait
 //! ends at the latest when the entries in flight are executed, as with a window of one entry.
 //!
 //! While they are stalled, the wait is much longer. A further entry could not be executed before them, and a window of tiny entries would
-//! make the next view change expensive: each has a certificate in the votes, and is prepared again. Requests that backups demand
+//! make the next view change expensive: each has a report in the votes, and is prepared again. Requests that backups demand
 //! do not wait so long.
 
 use std::collections::BTreeSet;
@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use qlab_bft::request::Requests;
 use qlab_kernel::{Effects, Event, Index, NodeId, Time, mutant};
-use qlab_keys::{Digest, Signature};
+use qlab_keys::Digest;
 
 use crate::Pbft;
-use crate::message::{Message, PrePrepare, acceptance_statement};
+use crate::message::{Message, PrePrepare, Proposal};
 use crate::record::Record;
-use crate::slots::{Acceptance, Accepted, Validity};
+use crate::slots::{Accepted, Slot};
 
 /// An entry waits until it has as many requests as all those in flight together, within these bounds. A host stops reading requests at the
 /// upper one.
@@ -42,6 +42,15 @@ pub(crate) struct Burst {
     pub(crate) has_vouch: bool,
 }
 
+/// Why a replica believes that the requests of a proposal come from their clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ground {
+    /// Their proofs are valid here.
+    Proofs,
+    /// The word of peers, or a valid proof in another copy. A crash would lose that.
+    Memory,
+}
+
 impl Pbft {
     /// Whether a sequence number lies between the watermarks (OSDI '99 §4.2).
     pub(crate) fn is_in_window(&self, seq: Index) -> bool {
@@ -53,6 +62,8 @@ impl Pbft {
         while self.may_propose() && self.batch_deadline().is_none_or(|deadline| deadline <= now) {
             let demanded = self.take_demands();
             self.slots.at(self.next).is_direct = demanded.is_none();
+            let is_proved =
+                !self.needs_vouchers() || demanded.iter().flatten().all(|it| self.is_valid_copy(it));
             let taken = demanded.unwrap_or_else(|| {
                 self.backlog.take(self.config.entry_requests, self.config.entry_bytes_max())
             });
@@ -60,10 +71,14 @@ impl Pbft {
             let requests = Requests::new(taken);
             self.relaying.remove_received(&requests);
             let (view, seq) = (self.view, self.next);
-            let signature = self.authenticator.sign(&acceptance_statement(view, seq, requests.digest()));
-            let pre_prepare = PrePrepare { view, seq, requests, signature };
+            let pre_prepare = PrePrepare { view, seq, requests };
             self.next = seq.next();
-            self.accept(now, pre_prepare.clone(), effects);
+            self.accept(
+                now,
+                pre_prepare.clone(),
+                if is_proved { Ground::Proofs } else { Ground::Memory },
+                effects,
+            );
             self.broadcast(Message::PrePrepare(pre_prepare), effects);
             self.burst.has_voted = true;
         }
@@ -118,7 +133,7 @@ impl Pbft {
         // Only the new-view message proposes the entries of the plan, and nothing is proposed up to the plan's checkpoint. A
         // replica that lags has no accepted digest for such an entry, and must not take one from a pre-prepare.
         let is_planned = self.planned.is_some_and(|last| seq <= last);
-        mutant!("pbft: a lagging backup signs against the plan of its view", is_planned = false);
+        mutant!("pbft: a lagging backup prepares against the plan of its view", is_planned = false);
         if from != self.quorum.primary(view) || contradicts {
             effects.event(Event::Misbehaved(from));
         } else if held.is_none() && !is_planned {
@@ -127,25 +142,30 @@ impl Pbft {
     }
 
     /// Accepts the primary's proposal for an entry. The decision is final in this view.
-    pub(crate) fn accept(&mut self, now: Time, pre_prepare: PrePrepare, effects: &mut Effects<Self>) {
-        let PrePrepare { seq, ref requests, signature, .. } = pre_prepare;
-        let digest = *requests.digest();
-        // No message waits for this record: a replica that has lost it sends no prepare for the entry again. It becomes durable
-        // with the certificate that depends on it.
-        let lsn = effects.persist_unawaited(Record::Accepted(pre_prepare.clone()));
-        let accepted = self.accepted(now, digest, signature);
+    pub(crate) fn accept(
+        &mut self,
+        now: Time,
+        pre_prepare: PrePrepare,
+        ground: Ground,
+        effects: &mut Effects<Self>,
+    ) {
+        let (view, seq, digest) = (pre_prepare.view, pre_prepare.seq, *pre_prepare.requests.digest());
+        let record = Record::Accepted(pre_prepare.clone());
+        let lsn = if mutant!(ground == Ground::Proofs, UNRECORDED_WORD, true) {
+            // A replica that has lost this record sends no prepare for the entry again, and can recall it: see `pre_prepared`. It
+            // becomes durable with the certificate that depends on it.
+            effects.persist_unawaited(record)
+        } else {
+            self.gate = effects.persist(record);
+            self.gate
+        };
+        self.pre_prepared.add(seq, Proposal { view, digest }, lsn);
         let slot = self.slots.at(seq);
         slot.doubted = None;
         slot.recorded(lsn);
         slot.keep_body(pre_prepare.requests);
-        slot.accepted = Some(accepted);
+        slot.accepted = Some(Accepted { digest, at: now });
         self.prepare(seq, effects);
-    }
-
-    /// A proposal of the current view's primary that is accepted now.
-    pub(crate) fn accepted(&self, now: Time, digest: Digest, signature: Signature) -> Accepted {
-        let validity = if self.is_primary() { Validity::Valid } else { Validity::Unverified };
-        Accepted { pre_prepare: Acceptance { digest, signature, validity }, at: now }
     }
 
     /// Sends a prepare for an accepted entry if its requests are here.
@@ -158,28 +178,23 @@ impl Pbft {
         if self.is_primary() || !self.may_prepare(seq) {
             return;
         }
-        let (view, me) = (self.view, self.seat.me);
-        let signature = self.authenticator.sign(&acceptance_statement(view, seq, &digest));
-        self.slots.at(seq).add_prepare(me, Acceptance { digest, signature, validity: Validity::Valid });
-        self.broadcast(Message::Prepare { view, seq, digest, signature }, effects);
+        self.slots.at(seq).add_prepare(self.seat.me, digest);
+        self.broadcast(Message::Prepare { view: self.view, seq, digest }, effects);
         self.burst.has_voted = true;
     }
 
-    /// Counts a backup's prepare. Its signature is verified if a certificate needs it.
     pub(crate) fn on_prepare(
         &mut self,
         from: NodeId,
         seq: Index,
         digest: Digest,
-        signature: Signature,
         effects: &mut Effects<Self>,
     ) {
         if !self.is_in_window(seq) {
             return;
         }
         let is_primary = from == self.quorum.primary(self.view);
-        let prepare = Acceptance { digest, signature, validity: Validity::Unverified };
-        if is_primary || !self.slots.at(seq).add_prepare(from, prepare) {
+        if is_primary || !self.slots.at(seq).add_prepare(from, digest) {
             effects.event(Event::Misbehaved(from));
         }
         self.burst.touched.insert(seq);
@@ -209,10 +224,30 @@ impl Pbft {
             touched.extend(doubted.map(|(seq, _)| seq));
         }
         touched.retain(|seq| self.is_in_window(*seq));
-        touched.iter().for_each(|seq| self.accept_supported(now, *seq, effects));
-        self.certify(&touched, effects);
-        touched.iter().for_each(|seq| self.count_commits(*seq));
+        for seq in touched {
+            self.accept_supported(now, seq, effects);
+            self.certify(seq, effects);
+            self.count_commits(seq);
+        }
         self.burst.touched.clear();
+    }
+
+    /// Persists a certificate if the entry has become prepared, the paper's *prepared(m, v, n, i)*: this replica has its requests, the
+    /// pre-prepare, and 2f matching prepares.
+    fn certify(&mut self, seq: Index, effects: &mut Effects<Self>) {
+        let (view, needed) = (self.view, self.quorum.prepares());
+        mutant!("pbft: 2f - 1 prepares are enough instead of 2f", needed = needed - 1);
+        let Some(slot) = self.slots.get_mut(seq).filter(|slot| !slot.is_prepared_in(view)) else { return };
+        let Some(digest) = slot.accepted_digest() else { return };
+        if slot.preparers(&digest).count() < needed || slot.body(&digest).is_none() {
+            return;
+        }
+        let proposal = Proposal { view, digest };
+        let lsn = effects.persist(Record::Prepared { seq, proposal });
+        slot.recorded(lsn);
+        slot.prepared = Some((proposal, lsn));
+        self.writing.push_back((lsn, seq));
+        mutant!(EARLY_COMMIT, { crate::mutants::commit_early(self.seat, view, seq, digest, effects) });
     }
 
     /// Sends the commits of entries whose certificates have become durable.
@@ -222,8 +257,7 @@ impl Pbft {
             return;
         }
         while let Some(seq) = self.certified.pop_front() {
-            let certificate = self.slots.get(seq).and_then(|slot| slot.prepared.as_ref());
-            if let Some(digest) = certificate.map(|(prepared, _)| prepared.digest) {
+            if let Some(Proposal { digest, .. }) = self.slots.get(seq).and_then(Slot::certificate) {
                 // This may be early: a commit states that the certificate survives a crash, and it is durable.
                 self.broadcast(Message::Commit { view: self.view, seq, digest }, effects);
             }

@@ -8,12 +8,12 @@ use qlab_kernel::{Effects, NodeId};
 
 use crate::{Config, Pbft};
 
-/// Signatures in the view-change votes of one sender. A vote is verified whole, and a long one delays that sender's next.
+/// Signatures in the view-change votes of one sender. A vote has 2f + 2.
 const SIGNATURES: Knob = Knob { usual: 1024, tiny: 16 };
 
 #[derive(Debug)]
 pub(crate) struct Budgets {
-    /// What a status causes to be sent again, and the entries that a status or a repeated view-change vote makes this replica look at.
+    /// What a status causes to be sent again, and the entries that a status makes this replica look at.
     pub(crate) statuses: Budget,
     pub(crate) bodies: Budget,
     pub(crate) votes: Budget,

@@ -5,9 +5,9 @@
 //!
 //! | module | attacks |
 //! |---|---|
-//! | `adversary` | any message that can be built from recorded signatures and the own key; withheld messages |
-//! | `primaries` | proposals: conflicting, late, or without the requests of one client; certificates for conflicting proposals |
-//! | `votes` | the three phases: votes for every digest, invalid signatures |
+//! | `adversary` | any message that can be built from what it has seen and the own key; withheld messages |
+//! | `primaries` | proposals: conflicting, late, or without the requests of one client; votes that report either |
+//! | `votes` | votes for every digest in the three phases; invalid signatures |
 //! | `views` | the adversary with fixed tactics: constant view changes, false votes, false new views |
 //! | `state` | wrong checkpoints, snapshot chunks, request bodies and answers to clients |
 //! | `noise` | random misbehaviour: old messages, changed messages, silence |
@@ -25,16 +25,14 @@ mod votes;
 
 use qlab_bft::byzantine::{any_digest, edit};
 use qlab_bft::quorum::Quorum;
-use qlab_bft::request::Requests;
-use qlab_kernel::{Effects, Index, Input, NodeId, NodeSet, Term, Time};
+use qlab_bft::request::{ClientRequest, Requests};
+use qlab_kernel::{Batch, Effects, Index, Input, NodeId, NodeSet, Request, Sequence, SessionId, Term, Time};
 use qlab_keys::{Digest, SIGNATURE_BYTES, Signature, Statement};
 use qlab_system::Byzantine;
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
-use crate::message::{
-    Message, PrePrepare, Prepared, StableCheckpoint, ViewChange, acceptance_statement, checkpoint_statement,
-};
+use crate::message::{Message, Report, StableCheckpoint, ViewChange, checkpoint_statement};
 use crate::{Config, Pbft};
 
 pub use adversary::Adversary;
@@ -108,26 +106,19 @@ impl Forger {
         NodeSet::first(self.nodes).without(self.me)
     }
 
-    fn pre_prepare(&self, view: Term, seq: Index, requests: Requests) -> Message {
-        let signature = self.sign(&acceptance_statement(view, seq, requests.digest()));
-        Message::PrePrepare(PrePrepare { view, seq, requests, signature })
-    }
-
-    fn prepare(&self, view: Term, seq: Index, digest: Digest) -> Message {
-        let signature = self.sign(&acceptance_statement(view, seq, &digest));
-        Message::Prepare { view, seq, digest, signature }
-    }
-
     fn checkpoint(&self, seq: Index, digest: Digest) -> Message {
         Message::Checkpoint { seq, digest, signature: self.sign(&checkpoint_statement(seq, &digest)) }
     }
 
-    fn vote(&self, view: Term, stable: StableCheckpoint, prepared: Vec<Prepared>) -> ViewChange {
-        let unsigned = Signature([0; SIGNATURE_BYTES]);
-        let mut vote = ViewChange { view, voter: self.me, stable, prepared, signature: unsigned };
-        vote.signature = self.sign(&vote.digest());
-        vote
+    fn vote(&self, view: Term, stable: StableCheckpoint, reports: Vec<Report>) -> ViewChange {
+        ViewChange::signed(view, self.me, stable, reports, |statement| self.sign(statement))
     }
+}
+
+/// An entry with a request that its client has never made.
+pub(crate) fn forged_requests() -> Requests {
+    let request = Request::Write(Batch::of(SessionId::owned(0, 1), Sequence(1), &[b"forged"]));
+    Requests::new(Vec::from_iter(ClientRequest::new(request, vec![0; SIGNATURE_BYTES].into())))
 }
 
 /// Several behaviours that alternate.

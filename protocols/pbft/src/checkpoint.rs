@@ -213,20 +213,24 @@ impl Pbft {
         let seq = stable.seq;
         self.stable = stable;
         self.slots.forget_up_to(seq);
+        self.pre_prepared.forget_up_to(seq);
         self.checkpoints.reached = self.checkpoints.reached.split_off(&seq.next());
         self.checkpoints.images = self.checkpoints.images.split_off(&seq);
         self.checkpoints.votes = self.checkpoints.votes.split_off(&seq.next());
         self.next = self.next.max(seq.next());
-        mutant!("pbft: a lagging backup signs against the plan of its view", { return });
+        mutant!("pbft: a lagging backup prepares against the plan of its view", { return });
         self.accept_planned(now, effects);
     }
 
-    /// Persists the stable checkpoint and the view again, because the journal will release their earlier records. Without them, a
+    /// Persists the stable checkpoint and the views again, because the journal will release their earlier records. Without them, a
     /// restarted replica could send conflicting messages. Records about entries after the stable checkpoint are kept anyway.
     pub(crate) fn repeat_view_and_checkpoint(&self, effects: &mut Effects<Self>) -> Lsn {
         let stable = self.newest_stable();
         if stable.seq > Index::ZERO {
             effects.persist(Record::Stable(stable.clone()));
+        }
+        for (view, last) in self.pre_prepared.plan_ends().filter(|(view, _)| *view < self.view) {
+            effects.persist(Record::Planned { view, last });
         }
         match self.views.votes.get(&self.seat.me) {
             Some(vote) if !self.active => effects.persist(Record::Voted(Arc::clone(vote))),

@@ -6,7 +6,7 @@
 
 use qlab_bft::state_transfer::Arrived;
 use qlab_kernel::knob::Knob;
-use qlab_kernel::{Commit, Effects, Event, Image, Index, Term, mutant};
+use qlab_kernel::{Commit, Effects, Event, Image, Index, Lsn, Term, mutant};
 use qlab_parts::Snapshot;
 use qlab_parts::snapshot::removable_up_to;
 
@@ -25,10 +25,10 @@ impl Pbft {
     /// one there is old.
     pub(crate) fn capture(&mut self, effects: &mut Effects<Self>) {
         let next = effects.last().next();
-        let (slots, checkpoints, stable) = (&self.slots, &self.checkpoints, self.stable.seq);
+        let (first_record, checkpoints) = (self.first_record(), &self.checkpoints);
         // Includes entries before the snapshot: their certificates count until the snapshot's checkpoint is stable.
         let needed_from = || {
-            let entries = slots.first_record_after(stable).unwrap_or(next);
+            let entries = first_record.unwrap_or(next);
             mutant!("pbft: the journal releases certificates above the stable checkpoint", entries = next);
             entries.min(checkpoints.first_record().unwrap_or(next))
         };
@@ -37,6 +37,16 @@ impl Pbft {
             self.journal_image = Some(self.executed);
         }
         effects.commit(Commit::Capture);
+    }
+
+    /// The first journal record about any entry after the stable checkpoint.
+    fn first_record(&self) -> Option<Lsn> {
+        let stable = self.stable.seq;
+        self.slots
+            .first_record_after(stable)
+            .into_iter()
+            .chain(self.pre_prepared.first_record_after(stable))
+            .min()
     }
 
     /// Takes in the state machine's snapshot at `seq`.
@@ -77,7 +87,7 @@ impl Pbft {
         effects.persist(Record::Image { chunk: last_chunk });
         // Before the checkpoint is announced: without this proof, a restart would not begin with this snapshot.
         self.learn_stable(stable, effects);
-        let needed_from = self.slots.first_record_after(self.stable.seq).map_or(first, |lsn| lsn.min(first));
+        let needed_from = self.first_record().map_or(first, |lsn| lsn.min(first));
         let last = self.repeat_view_and_checkpoint(effects);
         self.images.installed(&snapshot, needed_from, last);
         self.checkpoints.images.insert(index, snapshot);

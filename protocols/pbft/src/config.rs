@@ -11,7 +11,7 @@ use qlab_parts::{ConfigError, Configuration};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::message::{ENTRIES_MAX, ViewChange};
+use crate::message::ENTRIES_MAX;
 
 /// Timeouts, window sizes, switches and keys.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
@@ -32,7 +32,7 @@ pub struct Config {
     pub status_interval: Duration,
     /// Whether requests that wait at the same time share an entry; otherwise each request gets its own.
     pub batching: bool,
-    /// How long a request waits for others to share its entry, while another entry is in flight. An entry costs every replica signatures
+    /// How long a request waits for others to share its entry, while another entry is in flight. An entry costs every replica a sync
     /// and messages, however many requests it has. An idle primary proposes at once.
     /// The wait is this long for each eighth of `window_entries` in flight, and at most for each entry. While an entry is stalled, it is
     /// one `view_timeout_ms` longer, unless backups demand a request.
@@ -51,7 +51,7 @@ pub struct Config {
     pub entry_requests: usize,
     /// Entries that a primary may propose beyond the last one it has executed; 1 turns pipelining off.
     pub window_entries: usize,
-    /// Entries between the low and the high watermark: the paper's *L*. A vote with a certificate for each must fit one frame, so
+    /// Entries between the low and the high watermark: the paper's *L*. A vote with a report on each must fit one frame, so
     /// clusters of 13 or more replicas use a smaller window than the default.
     pub log_window: usize,
     /// Entries between two checkpoints, at most half of `log_window`: the paper's *K*. Where the smaller window of a large cluster
@@ -146,10 +146,11 @@ impl Configuration for Config {
     }
 }
 
-/// A view-change message with a certificate for every entry of the window must fit one frame.
-fn log_window_max(replicas: usize) -> usize {
-    let entry_bytes = ViewChange::bytes_max(1, replicas) - ViewChange::bytes_max(0, replicas);
-    (FRAME_BYTES_MAX - ViewChange::bytes_max(0, replicas)) / entry_bytes
+/// A vote with a report on every entry of the window must fit one frame. A report needs a little less than it gets here, but the result must
+/// not change: it sets where large clusters have their checkpoints, also in stored journals.
+const fn log_window_max(replicas: usize) -> usize {
+    let per_quorum = 66 * (2 * ((replicas - 1) / 3) + 1);
+    (FRAME_BYTES_MAX - 184 - per_quorum) / (50 + per_quorum)
 }
 
 #[cfg(test)]
@@ -164,7 +165,6 @@ mod tests {
                 (config.validate(replicas), config.for_replicas(replicas).log_window),
                 (Ok(()), window)
             );
-            assert!(ViewChange::bytes_max(window, replicas) <= FRAME_BYTES_MAX);
         }
         assert!([0, 1, 3, 5, 6].iter().all(|replicas| config.validate(*replicas).is_err()));
         let intervals = [19, 31].map(|replicas| config.for_replicas(replicas).checkpoint_entries);

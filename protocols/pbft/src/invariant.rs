@@ -15,15 +15,9 @@ pub(crate) fn check(pbft: &Pbft) {
     // Executed entries are skipped: they were checked before their execution and hardly change afterwards, and there may be thousands.
     for (seq, slot) in pbft.slots.after(executed) {
         if let Some((prepared, _)) = &slot.prepared {
-            assert_eq!(prepared.seq, seq, "a certificate is stored for the wrong entry");
             assert!(
                 prepared.view <= pbft.view,
                 "entry {seq} is prepared in a later view than the current one"
-            );
-            assert_eq!(
-                prepared.signatures.len(),
-                pbft.quorum.certificate(),
-                "the certificate of entry {seq} has the wrong number of signatures"
             );
             assert!(slot.body(&prepared.digest).is_some(), "entry {seq} is prepared without its requests");
         }

@@ -1,6 +1,6 @@
 //! Messages between PBFT replicas (OSDI '99 §4).
 
-mod certificate;
+mod signed;
 #[cfg(test)]
 mod tests;
 
@@ -12,8 +12,8 @@ use qlab_kernel::{Index, Lane, NodeId, Term, wire};
 use qlab_keys::{Digest, Hasher, Signature, Statement};
 use qlab_parts::snapshot::Chunk;
 
-pub(crate) use certificate::claim;
-pub use certificate::{NewView, Prepared, Proposal, StableCheckpoint, ViewChange};
+pub(crate) use signed::claim;
+pub use signed::{NewView, Proposal, Report, StableCheckpoint, ViewChange};
 
 /// Largest valid sequence number and view. No cluster runs long enough to reach either.
 pub(crate) const NUMBERS_MAX: u64 = 1 << 40;
@@ -30,8 +30,6 @@ pub struct PrePrepare {
     pub seq: Index,
     /// The entry's requests.
     pub requests: Requests,
-    /// The primary's signature over [`acceptance_statement`].
-    pub signature: Signature,
 }
 
 /// A message from one replica to another.
@@ -51,8 +49,6 @@ pub enum Message {
         seq: Index,
         /// Digest of the entry's requests.
         digest: Digest,
-        /// The sender's signature over [`acceptance_statement`].
-        signature: Signature,
     },
     /// Third phase: the sender holds a durable certificate that the entry is prepared.
     Commit {
@@ -151,12 +147,6 @@ pub enum Message {
     },
 }
 
-/// The statement that a replica signs when it accepts an entry: the primary with its pre-prepare, a backup with its prepare.
-#[must_use]
-pub fn acceptance_statement(view: Term, seq: Index, digest: &Digest) -> Statement {
-    Hasher::new("accept").field(&view).field(&seq).field(digest).finish()
-}
-
 /// The statement that a replica signs when it has reached a checkpoint.
 #[must_use]
 pub fn checkpoint_statement(seq: Index, digest: &Digest) -> Statement {
@@ -205,14 +195,14 @@ impl qlab_kernel::Message for Message {
     }
 }
 
-/// A replica and its signature: an element of a certificate.
+/// A replica and its signature: an element of the proof of a checkpoint.
 pub type Signed = (NodeId, Signature);
 
-wire!(struct PrePrepare { view, seq, requests, signature });
+wire!(struct PrePrepare { view, seq, requests });
 wire!(enum Message {
     0 => Relay(request),
     1 => PrePrepare(pre_prepare),
-    2 => Prepare { view, seq, digest, signature },
+    2 => Prepare { view, seq, digest },
     3 => Commit { view, seq, digest },
     4 => Checkpoint { seq, digest, signature },
     5 => Stable(stable),

@@ -1,6 +1,8 @@
 //! Journal records: the state that must survive a crash. Commits are recorded only some time after
 //! their execution, because peers report committed entries again.
 
+mod signed;
+
 use std::sync::Arc;
 
 use qlab_bft::request::Requests;
@@ -9,7 +11,9 @@ use qlab_kernel::{Index, Term, wire};
 use qlab_keys::Digest;
 use qlab_parts::snapshot::Chunk;
 
-use crate::message::{ENTRIES_MAX, PrePrepare, Prepared, StableCheckpoint, ViewChange};
+use crate::message::{ENTRIES_MAX, PrePrepare, Proposal, StableCheckpoint, ViewChange};
+
+pub use signed::{SignedCertificate, SignedPrePrepare, SignedVote};
 
 /// One record of the journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,7 +28,12 @@ pub enum Record {
         requests: Requests,
     },
     /// An entry is prepared. This replaces certificates of earlier views for the same sequence number.
-    Prepared(Prepared),
+    Prepared {
+        /// Sequence number of the entry.
+        seq: Index,
+        /// The view of the certificate, and its digest.
+        proposal: Proposal,
+    },
     /// This replica has voted for a view, and sends nothing in earlier views any more.
     Voted(Arc<ViewChange>),
     /// A view has begun at this replica.
@@ -55,16 +64,35 @@ pub enum Record {
         /// The paper's *max-s*.
         last: Index,
     },
+    /// The digests of a view's plan, which this replica has thus pre-prepared. Follows [`Record::Entered`].
+    PrePrepared {
+        /// The view.
+        view: Term,
+        /// The entry of the first digest.
+        first: Index,
+        /// The digests of consecutive entries.
+        digests: Vec<Digest>,
+    },
+    /// [`Record::Accepted`] in a journal of version 0.5.0 or earlier.
+    SignedPrePrepare(SignedPrePrepare),
+    /// [`Record::Prepared`] in such a journal.
+    SignedCertificate(SignedCertificate),
+    /// [`Record::Voted`] in such a journal.
+    SignedVote(SignedVote),
 }
 
 wire!(enum Record {
-    0 => Accepted(pre_prepare),
+    0 => SignedPrePrepare(signed),
     1 => Body { seq, requests },
-    2 => Prepared(prepared),
-    3 => Voted(vote),
+    2 => SignedCertificate(signed),
+    3 => SignedVote(signed),
     4 => Entered { view },
     5 => Image { chunk },
     6 => Stable(stable),
     7 => Executed { seq, history, digests: List<ENTRIES_MAX> },
     8 => Planned { view, last },
+    9 => Accepted(pre_prepare),
+    10 => Prepared { seq, proposal },
+    11 => Voted(vote),
+    12 => PrePrepared { view, first, digests: List<ENTRIES_MAX> },
 });

@@ -1,6 +1,6 @@
 //! When a replica sends its vote for a view again.
 //!
-//! A vote has a certificate for each entry since the last checkpoint, so it can be long. While f + 1 replicas
+//! A vote has a report on each entry since the last checkpoint, so it can be long. While f + 1 replicas
 //! are between views, all others must follow, and the vote is repeated in each status interval. Otherwise the
 //! view goes on without this replica, perhaps for good, and the pauses double. They have a limit, because even
 //! a lone vote must arrive: it may show the only certificate of a committed entry.

@@ -92,7 +92,7 @@ impl Subject for Pbft {
         config.entry_requests = pick(chance, &[2, config.entry_requests]);
     }
 
-    /// A vote has a certificate for each entry of the window, and a Byzantine client can fill an entry.
+    /// A vote has a report on each entry of the window, and a Byzantine client can fill an entry.
     fn has_long_records(config: &Config) -> bool {
         config.log_window > 128 || config.entry_bytes_max() > 100 << 10
     }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use qlab_bft::request::Requests;
 use qlab_kernel::{Index, Lsn, NodeId, Term, Time, mutant};
-use qlab_keys::{Digest, Signature};
+use qlab_keys::Digest;
 
-use crate::message::Prepared;
+use crate::message::Proposal;
 use crate::vouching::Doubted;
 
 /// Maximum number of bodies kept for one sequence number: that of the prepared digest, and the newest others. A restarted replica
@@ -28,10 +28,10 @@ pub(crate) struct Slot {
     pub(crate) doubted: Option<Doubted>,
     /// Whether this primary has proposed copies that it has from their clients.
     pub(crate) is_direct: bool,
-    prepares: BTreeMap<NodeId, Acceptance>,
+    prepares: BTreeMap<NodeId, Digest>,
     commits: BTreeMap<NodeId, Digest>,
     /// The certificate of the highest view, and its record.
-    pub(crate) prepared: Option<(Prepared, Lsn)>,
+    pub(crate) prepared: Option<(Proposal, Lsn)>,
     /// The committed digest, in any view.
     pub(crate) committed: Option<Digest>,
     /// The digest that each peer has reported as committed, in any view.
@@ -44,24 +44,8 @@ pub(crate) struct Slot {
 /// An accepted pre-prepare.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Accepted {
-    pub(crate) pre_prepare: Acceptance,
-    pub(crate) at: Time,
-}
-
-/// A replica's signed statement that it accepts a digest: the primary's pre-prepare, or a backup's prepare.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Acceptance {
     pub(crate) digest: Digest,
-    pub(crate) signature: Signature,
-    pub(crate) validity: Validity,
-}
-
-/// What is known of a signature.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Validity {
-    Unverified,
-    Valid,
-    Invalid,
+    pub(crate) at: Time,
 }
 
 impl Slots {
@@ -114,13 +98,6 @@ impl Slots {
         self.after(seq).filter_map(|(_, slot)| slot.first_lsn).min()
     }
 
-    /// The paper's *P*: the certificates of all entries after `seq`.
-    pub(crate) fn prepared_after(&self, seq: Index) -> Vec<Prepared> {
-        self.after(seq)
-            .filter_map(|(_, slot)| slot.prepared.as_ref().map(|(prepared, _)| prepared.clone()))
-            .collect()
-    }
-
     /// Whether there is a certificate for any entry after `seq`.
     pub(crate) fn has_certificate_after(&self, seq: Index) -> bool {
         self.after(seq).any(|(_, slot)| slot.prepared.is_some())
@@ -139,8 +116,8 @@ impl Slots {
 
 impl Slot {
     /// Adds a backup's prepare. Only the first one of each replica counts; returns whether this one agrees with it.
-    pub(crate) fn add_prepare(&mut self, from: NodeId, prepare: Acceptance) -> bool {
-        self.prepares.entry(from).or_insert(prepare).digest == prepare.digest
+    pub(crate) fn add_prepare(&mut self, from: NodeId, digest: Digest) -> bool {
+        *self.prepares.entry(from).or_insert(digest) == digest
     }
 
     /// Adds a commit. Only the first one of each replica counts; returns whether this one agrees with it.
@@ -151,25 +128,21 @@ impl Slot {
 
     /// The digest that is accepted in the current view.
     pub(crate) fn accepted_digest(&self) -> Option<Digest> {
-        self.accepted.map(|accepted| accepted.pre_prepare.digest)
+        self.accepted.map(|accepted| accepted.digest)
     }
 
-    pub(crate) fn pre_prepare_mut(&mut self) -> Option<&mut Acceptance> {
-        self.accepted.as_mut().map(|accepted| &mut accepted.pre_prepare)
+    /// The certificate of the highest view, durable or not.
+    pub(crate) fn certificate(&self) -> Option<Proposal> {
+        self.prepared.map(|(proposal, _)| proposal)
     }
 
-    pub(crate) fn prepare_of(&self, node: NodeId) -> Option<Acceptance> {
+    pub(crate) fn prepare_of(&self, node: NodeId) -> Option<Digest> {
         self.prepares.get(&node).copied()
     }
 
-    pub(crate) fn prepare_mut(&mut self, node: NodeId) -> Option<&mut Acceptance> {
-        self.prepares.get_mut(&node)
-    }
-
-    /// The prepares for this digest, without those whose signatures were found invalid.
-    pub(crate) fn prepares(&self, digest: &Digest) -> impl Iterator<Item = (NodeId, Acceptance)> {
-        let all = self.prepares.iter().map(|(node, prepare)| (*node, *prepare));
-        all.filter(move |(_, prepare)| prepare.digest == *digest && prepare.validity != Validity::Invalid)
+    /// The backups that have sent a prepare for this digest.
+    pub(crate) fn preparers(&self, digest: &Digest) -> impl Iterator<Item = NodeId> {
+        self.prepares.iter().filter(move |(_, prepared)| *prepared == digest).map(|(node, _)| *node)
     }
 
     /// The digest for which so many replicas have sent commits. A report that it is committed counts as its sender's commit.
@@ -186,7 +159,7 @@ impl Slot {
     }
 
     pub(crate) fn is_prepared_in(&self, view: Term) -> bool {
-        self.prepared.as_ref().is_some_and(|(prepared, _)| prepared.view == view)
+        self.certificate().is_some_and(|prepared| prepared.view == view)
     }
 
     pub(crate) fn body(&self, digest: &Digest) -> Option<&Requests> {
@@ -204,7 +177,7 @@ impl Slot {
             return;
         }
         if self.bodies.len() >= BODIES_MAX {
-            let prepared = self.prepared.as_ref().map(|(prepared, _)| prepared.digest);
+            let prepared = self.certificate().map(|prepared| prepared.digest);
             let oldest = self.bodies.iter().position(|body| Some(*body.digest()) != prepared);
             self.bodies.remove(oldest.unwrap_or(0));
         }

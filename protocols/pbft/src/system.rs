@@ -56,13 +56,12 @@ impl System for Pbft {
     }
 }
 
-/// Every replica syncs once, signs once, and verifies the 2f other signatures of its certificate.
+/// Every replica syncs once, and signs nothing.
 fn cost(_: &About, replicas: u32) -> Option<Cost> {
     let peers = replicas - 1;
     // Request; pre-prepare, prepare and commit; an answer of every replica.
     let messages = 1 + peers + peers * peers + replicas * peers + replicas;
-    let signatures = replicas * (2 * (peers / 3) + 1);
-    Some(Cost { messages: messages.into(), syncs: replicas.into(), signatures: Some(signatures.into()) })
+    Some(Cost { messages: messages.into(), syncs: replicas.into(), signatures: Some(0.0) })
 }
 
 /// Pre-prepare, prepare and commit (OSDI '99 §4.2). A replica waits for the votes of 2f + 1 replicas, and the client for f + 1

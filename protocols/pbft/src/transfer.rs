@@ -14,13 +14,12 @@ use std::sync::Arc;
 use qlab_bft::request::Requests;
 use qlab_kernel::knob::Knob;
 use qlab_kernel::path::Fate;
-use qlab_kernel::{Effects, Index, NodeId, Term, Time};
+use qlab_kernel::{Effects, Index, NodeId, NodeSet, Term, Time};
 use qlab_keys::Digest;
 
-use crate::Pbft;
-use crate::message::{Message, Proposal};
+use crate::message::Message;
 use crate::record::Record;
-use crate::slots::Acceptance;
+use crate::{Begun, Pbft};
 
 /// Maximum number of entries for which messages are sent again to a replica that makes no progress.
 const RESENT_ENTRIES: Knob = Knob { usual: 64, tiny: 2 };
@@ -63,6 +62,12 @@ impl Pbft {
         of_peers.copied().fold(self.executed, Index::min)
     }
 
+    /// The peers that have executed more than this replica, by their last statuses.
+    pub(crate) fn peers_ahead(&self) -> NodeSet {
+        let ahead = self.transfer.peers_executed.iter().filter(|(_, executed)| **executed > self.executed);
+        ahead.map(|(peer, _)| *peer).collect()
+    }
+
     /// Whether a stable checkpoint is known that this replica has not reached.
     pub(crate) fn is_behind(&self) -> bool {
         self.checkpoints.wanted.as_ref().is_some_and(|wanted| wanted.seq > self.executed)
@@ -100,6 +105,8 @@ impl Pbft {
     pub(crate) fn retransmit(&mut self, now: Time, effects: &mut Effects<Self>) {
         self.repeat_vote(now, effects);
         self.views.collected.ask_again();
+        self.views.may_begin = true;
+        self.ask_for_forgotten(effects);
         self.send_checkpoints(effects);
         self.repeat_demands(now, effects);
         let makes_no_progress =
@@ -130,8 +137,8 @@ impl Pbft {
         let makes_no_progress = self.transfer.peers_executed.insert(from, executed) == Some(executed);
         if self.planned.is_some_and(|last| executed < last) {
             self.accept_planned(now, effects);
-            let proposals = self.views.begun.as_ref().map_or(0, |(new_view, _)| new_view.proposals.len());
-            self.budgets.statuses.charge_bytes(from, proposals * size_of::<Proposal>());
+            let proposals = self.plan().map_or(0, |plan| plan.digests.len());
+            self.budgets.statuses.charge_bytes(from, proposals * size_of::<Digest>());
         }
         let is_far = |last: Index, ahead: Index| last.0 + (self.config.log_window / 2) as u64 <= ahead.0;
         // A peer that has executed as much lacks only checkpoint messages. They may be on their way, so it gets the proof only if
@@ -158,7 +165,7 @@ impl Pbft {
 
     /// Sends the new-view message of this view. A restarted replica no longer has it, and its peers must send it instead.
     fn send_new_view(&self, to: NodeId, effects: &mut Effects<Self>) {
-        if let Some((new_view, _)) = &self.views.begun {
+        if let Some(Begun { new_view, .. }) = &self.views.begun {
             // Gated, as when the primary first sent it.
             effects.send(to, Message::NewView(Arc::clone(new_view)));
         }
@@ -168,7 +175,8 @@ impl Pbft {
         if !self.is_clear(now, from, effects) {
             return;
         }
-        let Some((_, votes)) = self.views.begun.as_ref().filter(|(new_view, _)| new_view.view == view) else {
+        let Some(Begun { votes, .. }) = self.views.begun.as_ref().filter(|it| it.new_view.view == view)
+        else {
             return;
         };
         for vote in votes {
@@ -266,10 +274,9 @@ impl Pbft {
     fn resend_votes(&self, to: NodeId, seq: Index, effects: &mut Effects<Self>) {
         let (view, me) = (self.view, self.seat.me);
         let Some(slot) = self.slots.get(seq) else { return };
-        let certified = slot.prepared.as_ref().filter(|(prepared, _)| prepared.view == view);
-        let certified = certified.map(|(prepared, _)| prepared.digest);
-        if let Some(Acceptance { digest, signature, .. }) = slot.prepare_of(me) {
-            self.send_in_view(to, Message::Prepare { view, seq, digest, signature }, effects);
+        let certified = slot.certificate().filter(|prepared| prepared.view == view).map(|it| it.digest);
+        if let Some(digest) = slot.prepare_of(me) {
+            self.send_in_view(to, Message::Prepare { view, seq, digest }, effects);
         }
         if let Some(digest) = certified {
             // Gated: the certificate may not be durable yet.
@@ -313,7 +320,8 @@ impl Pbft {
     }
 
     pub(crate) fn on_body(&mut self, seq: Index, requests: Requests, effects: &mut Effects<Self>) {
-        self.views.collected.add(seq, &requests);
+        self.views.may_begin |= self.views.collected.add(seq, &requests);
+        self.recall(seq, &requests, effects);
         let Some(slot) = self.slots.get_mut(seq) else { return };
         if slot.missing_body() != Some(*requests.digest()) {
             return;

@@ -1,25 +1,18 @@
-//! Leaving a view: votes for the next one (OSDI '99 §4.4, §4.5.2).
-//!
-//! Verifying votes is charged to their sender. That must not delay a correct primary's view, so the primary that a replica waits for can
-//! also send it one named vote of each voter. A correct primary needs no more, and a Byzantine one gets this only once in its own view.
-//!
-//! A backup that returns after a fault often votes alone, and verifying its certificates would stall all others.
-//! So a replica *defers* a vote that could have no effect: fewer than f + 1 replicas have left, the voter is not
-//! the primary, and the vote shows no entry that is unexecuted here. That equals a delay in the network, which
-//! is safe. The delay ends with the next vote that is not deferred, and when the view changes here.
+//! Leaving a view: votes for the next one (TOCS 2002 §4.5; OSDI '99 §4.5.2).
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, Event, Index, NodeId, NodeSet, Term, Time, mutant};
-use qlab_keys::{Digest, SIGNATURE_BYTES, Signature};
+use qlab_keys::Digest;
 
-use crate::Pbft;
-use crate::message::{Message, NewView, Prepared, ViewChange};
+use crate::forgotten::Inquiries;
+use crate::message::{Message, NewView, ViewChange};
 use crate::record::Record;
 use crate::repeated_votes::Repetition;
 use crate::vote_choice::Collected;
+use crate::{Begun, Pbft};
 
 /// Maximum number of messages of later views kept for each peer: messages of a view may arrive before it begins here.
 const AHEAD_MAX: Knob = Knob { usual: 1024, tiny: 1 };
@@ -29,31 +22,29 @@ const AHEAD_MAX: Knob = Knob { usual: 1024, tiny: 1 };
 pub(crate) struct Views {
     /// The newest valid vote of each replica.
     pub(crate) votes: BTreeMap<NodeId, Arc<ViewChange>>,
-    /// When the vote of each peer arrived.
-    arrivals: BTreeMap<NodeId, Time>,
+    /// Since when f + 1 peers show an entry that is not executed here.
+    pub(crate) shown_since: Option<Time>,
     /// The peers whose statuses say that they have entered the view that this replica last voted for, or a later one.
     pub(crate) entered: NodeSet,
-    /// The last new-view message that this replica accepted, and the votes that it names.
-    pub(crate) begun: Option<(Arc<NewView>, Vec<Arc<ViewChange>>)>,
+    pub(crate) begun: Option<Begun>,
+    /// Whether a primary has new votes or requests in this burst, with which it may be able to begin its view.
+    pub(crate) may_begin: bool,
     /// New-view messages that wait for missing votes: the last one of each sender. If all senders shared one place, a Byzantine
     /// replica could replace the message of every correct primary before its votes arrive.
     pub(crate) pending: BTreeMap<NodeId, Arc<NewView>>,
     /// Votes that the pending new-view messages name. They differ from `votes` if a replica sent conflicting or later votes.
     named: BTreeMap<(NodeId, Digest), Arc<ViewChange>>,
-    /// The voters of the named votes that the primary of the current view has sent beyond its budget.
-    beyond_budget: BTreeSet<NodeId>,
     /// Requests that this replica has fetched in order to begin its view.
     pub(crate) collected: Collected,
     pub(crate) repetition: Repetition,
-    /// The last deferred vote of each peer. It is not verified.
-    deferred: BTreeMap<NodeId, Arc<ViewChange>>,
+    pub(crate) inquiries: Inquiries,
     ahead: BTreeMap<NodeId, VecDeque<Message>>,
 }
 
 /// Why a vote is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum VoteFault {
-    /// The vote is malformed, or one of its certificates is invalid.
+    /// The vote is malformed, or the proof of its checkpoint is invalid.
     Content,
     /// The voter's signature is invalid. The replica that forwarded the vote may have corrupted it.
     Signature,
@@ -88,25 +79,6 @@ impl Views {
         self.pending.retain(|_, new_view| new_view.view >= view);
         self.named.retain(|name, _| self.pending.values().any(|new_view| new_view.votes.contains(name)));
     }
-
-    /// When the first vote arrived that has a certificate of `view`, or of a later one, for an entry after `executed`. Certificates
-    /// of earlier views do not count: the plan of `view` may have dropped their entries.
-    pub(crate) fn oldest_after(&self, executed: Index, view: Term) -> Option<Time> {
-        let shows_entry = |vote: &&Arc<ViewChange>| {
-            vote.prepared.iter().rev().take_while(|it| it.seq > executed).any(|it| it.view >= view)
-        };
-        self.votes
-            .values()
-            .filter(shows_entry)
-            .filter_map(|vote| self.arrivals.get(&vote.voter))
-            .min()
-            .copied()
-    }
-
-    /// Number of votes for exactly this view.
-    fn count(&self, view: Term) -> usize {
-        self.votes.values().filter(|vote| vote.view == view).count()
-    }
 }
 
 impl Pbft {
@@ -129,25 +101,21 @@ impl Pbft {
         self.silent_until = Index::ZERO;
         self.views.forget_pending_below(view);
         self.views.collected = Collected::default();
-        self.views.beyond_budget.clear();
+        self.views.inquiries = Inquiries::default();
+        self.views.may_begin = true;
         self.views.entered = NodeSet::EMPTY;
         let vote = Arc::new(self.vote_for(view));
-        self.view_lsn = effects.persist(Record::Voted(Arc::clone(&vote)));
+        self.gate = effects.persist(Record::Voted(Arc::clone(&vote)));
         self.views.votes.insert(self.seat.me, vote);
         effects.event(Event::Campaigned(view));
         self.send_first_vote(now, effects);
         self.consider_votes(now, effects);
-        self.take_deferred_votes(now, effects);
     }
 
     pub(crate) fn vote_for(&self, view: Term) -> ViewChange {
-        let stable = self.stable.clone();
-        let prepared = self.slots.prepared_after(stable.seq);
-        mutant!("pbft: a view-change message omits the prepared requests", prepared = Vec::new());
-        let unsigned = Signature([0; SIGNATURE_BYTES]);
-        let mut vote = ViewChange { view, voter: self.seat.me, stable, prepared, signature: unsigned };
-        vote.signature = self.authenticator.sign(&vote.digest());
-        vote
+        let reports = self.reports();
+        mutant!("pbft: a view-change message omits the prepared requests", reports = Vec::new());
+        ViewChange::signed(view, self.seat.me, self.stable.clone(), reports, |it| self.authenticator.sign(it))
     }
 
     pub(crate) fn on_view_change(
@@ -157,34 +125,6 @@ impl Pbft {
         vote: Arc<ViewChange>,
         effects: &mut Effects<Self>,
     ) {
-        if self.may_defer(from, &vote) {
-            self.views.deferred.insert(from, vote);
-            return;
-        }
-        self.take_deferred_votes(now, effects);
-        self.take_vote(now, from, vote, effects);
-    }
-
-    fn may_defer(&self, from: NodeId, vote: &ViewChange) -> bool {
-        let Views { votes, deferred, pending, .. } = &self.views;
-        let later = votes.values().filter(|held| held.view > self.view).map(|held| held.voter);
-        let voters: NodeSet = later.chain(deferred.keys().copied()).chain([from]).collect();
-        self.active
-            && vote.voter == from
-            && vote.view > self.view
-            && from != self.quorum.primary(self.view)
-            && voters.len() < self.quorum.weak()
-            && vote.prepared.iter().all(|prepared| prepared.seq <= self.executed)
-            && pending.is_empty()
-    }
-
-    pub(crate) fn take_deferred_votes(&mut self, now: Time, effects: &mut Effects<Self>) {
-        for (from, vote) in std::mem::take(&mut self.views.deferred) {
-            self.take_vote(now, from, vote, effects);
-        }
-    }
-
-    fn take_vote(&mut self, now: Time, from: NodeId, vote: Arc<ViewChange>, effects: &mut Effects<Self>) {
         let is_newer = self.views.votes.get(&vote.voter).is_none_or(|held| held.view < vote.view);
         let is_open = vote.view > self.view || vote.view == self.view && !self.active;
         let is_named = self.is_named(&vote);
@@ -193,19 +133,10 @@ impl Pbft {
         }
         if !is_newer && !is_named {
             // Counted again: the vote may have arrived before this view began here, when it had no effect.
-            // That may plan the view from all certificates again, so its sender pays for them. A correct sender repeats it later.
-            if self.budgets.statuses.has_room(from) {
-                let certificates: usize = self.views.votes.values().map(|held| held.prepared.len()).sum();
-                self.budgets.statuses.charge_bytes(from, certificates * size_of::<Prepared>());
-                self.consider_votes(now, effects);
-            }
-            return;
+            return self.consider_votes(now, effects);
         }
-        let is_awaited = is_named && vote.view == self.view && from == self.quorum.primary(self.view);
-        let has_room = self.budgets.signatures.has_room(from)
-            || is_awaited && self.views.beyond_budget.insert(vote.voter);
         // A vote that is ignored is sent or fetched again.
-        if !has_room {
+        if !self.budgets.signatures.has_room(from) {
             return;
         }
         if let Err(fault) = self.examine(from, &vote) {
@@ -219,7 +150,7 @@ impl Pbft {
             self.views.named.insert((vote.voter, vote.digest()), Arc::clone(&vote));
         }
         if is_newer {
-            self.views.arrivals.insert(vote.voter, now);
+            self.views.may_begin |= vote.view == self.view;
             self.views.votes.insert(vote.voter, vote);
         }
         self.consider_votes(now, effects);
@@ -231,8 +162,7 @@ impl Pbft {
         if !vote.is_formed(self.quorum, self.config.log_window) {
             return Err(VoteFault::Content);
         }
-        let known = |seq| self.certificates(seq);
-        let claims = mutant!(vote.claims(known), ONLY_OWN_SIGNATURE, vec![vote.claims(known)[0]]);
+        let claims = mutant!(vote.claims(), ONLY_OWN_SIGNATURE, vec![vote.claims()[0]]);
         self.budgets.signatures.charge(from, claims.len());
         match self.authenticator.verify_all(&claims).iter().position(|good| !good) {
             None => Ok(()),
@@ -241,11 +171,20 @@ impl Pbft {
         }
     }
 
-    /// The certificates of an entry in the valid votes held here, and this replica's own.
-    fn certificates(&self, seq: Index) -> impl Iterator<Item = &Prepared> {
-        let votes = self.views.votes.values().chain(self.views.named.values());
-        let own = self.slots.get(seq).and_then(|slot| slot.prepared.as_ref()).map(|(prepared, _)| prepared);
-        votes.filter_map(move |vote| vote.prepared_at(seq)).chain(own)
+    /// Notes whether f + 1 peers show an entry that is not executed here, so that one of them is correct. A peer does so by a vote in which
+    /// the entry is prepared, or by its status. Earlier views do not count: the plan of this one may have dropped their entries. Statuses alone
+    /// do not count either, because their senders report the entry.
+    pub(crate) fn note_shown_entries(&mut self, now: Time) {
+        let shows_entry = |vote: &&Arc<ViewChange>| {
+            vote.prepared()
+                .rev()
+                .take_while(|(seq, _)| *seq > self.executed)
+                .any(|(_, it)| it.view >= self.view)
+        };
+        let voters: NodeSet = self.views.votes.values().filter(shows_entry).map(|vote| vote.voter).collect();
+        let needed = mutant!(self.quorum.weak(), BELIEVED_VOTE, 1);
+        let is_shown = !voters.is_empty() && voters.union(self.peers_ahead()).len() >= needed;
+        self.views.shown_since = is_shown.then(|| self.views.shown_since.unwrap_or(now));
     }
 
     /// Rejects the pending new-view messages that name an invalid vote. No correct primary does that.
@@ -266,8 +205,8 @@ impl Pbft {
         is_named && !self.views.named.contains_key(&name)
     }
 
-    /// Votes for a later view if f + 1 replicas or the primary have done so. Begins the next view once 2f + 1
-    /// replicas have voted for it.
+    /// Votes for a later view if f + 1 replicas or the primary have done so. Expects the next view once 2f + 1
+    /// replicas have left.
     fn consider_votes(&mut self, now: Time, effects: &mut Effects<Self>) {
         let mut later: Vec<Term> =
             self.views.votes.values().map(|vote| vote.view).filter(|view| *view > self.view).collect();
@@ -290,9 +229,6 @@ impl Pbft {
         let left = voters.union(self.views.entered).len();
         if !self.active && voters.len() >= self.quorum.weak() && left >= self.quorum.certificate() {
             self.view_timer.expect_view(now, self.config.view_timeout);
-        }
-        if !self.active && self.views.count(self.view) >= self.quorum.certificate() {
-            self.begin_view(now, effects);
         }
     }
 }

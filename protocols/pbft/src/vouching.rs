@@ -31,6 +31,7 @@ use qlab_kernel::{Effects, Index, NodeId, NodeSet, Time};
 use qlab_keys::{Authentication, Digest};
 
 use crate::Pbft;
+use crate::agreement::Ground;
 use crate::message::{Message, PrePrepare};
 
 /// The opinions on copies. Each may arrive before its copy.
@@ -100,10 +101,14 @@ impl Pbft {
 
     /// Accepts a proposal if the clients' proofs in it are valid here. Otherwise it waits for supporters.
     pub(crate) fn admit(&mut self, now: Time, proposal: PrePrepare, effects: &mut Effects<Self>) {
+        let unchecked = proposal.requests.iter().filter(|request| !self.backlog.has_copy(request));
+        if self.authenticator.unproved(unchecked).is_empty() {
+            return self.accept(now, proposal, Ground::Proofs, effects);
+        }
         let unsupported =
             Vec::from_iter(self.doubts(&proposal.requests).into_iter().map(ClientRequest::copy_digest));
         if unsupported.is_empty() {
-            return self.accept(now, proposal, effects);
+            return self.accept(now, proposal, Ground::Memory, effects);
         }
         if self.needs_vouchers() {
             self.view_timer.become_wary();
@@ -121,13 +126,13 @@ impl Pbft {
     pub(crate) fn accept_supported(&mut self, now: Time, seq: Index, effects: &mut Effects<Self>) {
         let Some(slot) = self.slots.get_mut(seq) else { return };
         let Some(mut doubted) = slot.doubted.take() else { return };
-        let preparers = slot.prepares(doubted.proposal.requests.digest()).map(|(backup, _)| backup);
+        let preparers = slot.preparers(doubted.proposal.requests.digest());
         let of_all: NodeSet = preparers.chain([self.quorum.primary(self.view)]).collect();
         let is_supported =
             |copy: &mut Digest| of_all.union(self.vouching.vouches.of(copy)).len() >= self.quorum.weak();
         while doubted.unsupported.pop_if(is_supported).is_some() {}
         if doubted.unsupported.is_empty() {
-            self.accept(now, doubted.proposal, effects);
+            self.accept(now, doubted.proposal, Ground::Memory, effects);
         } else {
             slot.doubted = Some(doubted);
         }

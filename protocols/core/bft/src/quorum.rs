@@ -48,6 +48,11 @@ impl Quorum {
         2 * self.faulty() + 1
     }
 
+    /// 3f: all replicas but one.
+    pub const fn peers(self) -> usize {
+        3 * self.faulty()
+    }
+
     /// PBFT's *p = v mod |R|*.
     pub fn primary(self, view: Term) -> NodeId {
         let place = view.0 % self.members.len() as u64;

@@ -1,11 +1,11 @@
-//! The general adversary. It records every signature that it sees, and sends messages that it builds from these and its own key.
+//! The general adversary. It records every proposal and signature that it sees, and sends messages that it builds from these and its own key.
 //!
 //! A replica gets a *turn* when it reports its status, and when any replica votes for a new view. In a turn, the adversary
 //! builds messages for that replica's view and window. Its correct core only supplies ordinary messages, which may be withheld.
 //!
 //! | module | holds |
 //! |---|---|
-//! | `knowledge` | what the adversary has seen, and the certificates that follow from it |
+//! | `knowledge` | what the adversary has seen, and the proofs that follow from it |
 //! | `tactics` | the choices that last for a view or longer |
 //! | `budgets` | how many old requests it proposes and relays |
 //! | `view_changes` | votes and new-view messages |
@@ -28,7 +28,7 @@ use rand::RngExt;
 use rand_pcg::Pcg32;
 
 use super::primaries::Place;
-use super::{Forger, edit};
+use super::{Forger, edit, forged_requests};
 use crate::Pbft;
 use crate::message::{Message, NUMBERS_MAX, PrePrepare};
 use budgets::Budgets;
@@ -38,7 +38,7 @@ use tactics::{Tactics, VotedView};
 /// Largest number of entries for which a backup gets proposals in one turn.
 const PROPOSALS_MAX: u64 = 8;
 
-/// A Byzantine replica that sends what it can build from the signatures that it has seen and its own key, to replicas of its choice.
+/// A Byzantine replica that sends what it can build from what it has seen and its own key, to replicas of its choice.
 #[derive(Debug)]
 pub struct Adversary {
     forger: Forger,
@@ -60,6 +60,8 @@ pub struct Adversary {
     voters: NodeSet,
     /// What other replicas have accepted in this burst.
     accepted: Vec<(NodeId, Place)>,
+    /// Requests for the forged body in this burst.
+    fetches: Vec<(NodeId, Index)>,
     /// What the adversary has supported. It does so once, for the same reason.
     supported: BTreeSet<(NodeId, Place)>,
     /// The adversary's proposals as a primary. Backups must get equal ones, or no certificate could result.
@@ -101,6 +103,7 @@ impl Adversary {
             turns: NodeSet::EMPTY,
             voters: NodeSet::EMPTY,
             accepted: Vec::new(),
+            fetches: Vec::new(),
             supported: BTreeSet::new(),
             proposals: BTreeMap::new(),
             new_views: BTreeMap::new(),
@@ -108,7 +111,7 @@ impl Adversary {
     }
 
     fn observe(&mut self, from: NodeId, message: &Message) {
-        self.knowledge.record(&self.forger, from, message);
+        self.knowledge.record(from, message);
         let known = self.progress_of(from);
         match *message {
             // Another Byzantine replica may report numbers that would overflow.
@@ -130,12 +133,13 @@ impl Adversary {
             Message::PrePrepare(PrePrepare { view, seq, ref requests, .. }) => {
                 self.accepted.push((from, (view, seq, *requests.digest())));
             }
-            Message::NewView(ref new_view) => {
-                let places = new_view.proposals.iter().map(|it| (new_view.view, it.seq, it.digest));
-                self.accepted.extend(places.map(|place| (from, place)));
+            Message::FetchBody { seq, digest } if digest == *forged_requests().digest() => {
+                self.fetches.push((from, seq))
             }
             Message::Prepare { view, seq, digest, .. } if from != self.forger.primary(view) => {
                 self.accepted.push((from, (view, seq, digest)));
+                // A new primary has sent no pre-prepare for the entries of its plan.
+                self.accepted.push((self.forger.primary(view), (view, seq, digest)));
             }
             _ => {}
         }
@@ -207,7 +211,11 @@ impl Adversary {
             }
             let common = proposals.get(&seq)?.clone();
             let equivocates = chance.random_ratio(self.tactics.equivocation_percent, 100);
-            Some(self.forger.pre_prepare(view, seq, if equivocates { other } else { common }))
+            Some(Message::PrePrepare(PrePrepare {
+                view,
+                seq,
+                requests: if equivocates { other } else { common },
+            }))
         };
         entries.filter_map(propose).collect()
     }
@@ -223,10 +231,12 @@ impl Adversary {
 
     /// Sends a prepare and a commit for what each replica has accepted.
     fn support(&mut self, effects: &mut Effects<Pbft>) {
-        let is_new = |accepted: &(NodeId, Place)| self.tactics.supports && self.supported.insert(*accepted);
+        let is_new = |accepted: &(NodeId, Place)| {
+            self.tactics.supports && accepted.0 != self.forger.me && self.supported.insert(*accepted)
+        };
         for (to, (view, seq, digest)) in self.accepted.drain(..).filter(is_new) {
             if self.forger.primary(view) != self.forger.me {
-                effects.send_early(to, self.forger.prepare(view, seq, digest));
+                effects.send_early(to, Message::Prepare { view, seq, digest });
             }
             effects.send_early(to, Message::Commit { view, seq, digest });
         }
@@ -254,10 +264,13 @@ impl Byzantine<Pbft> for Adversary {
     fn rewrite(&mut self, now: Time, effects: &mut Effects<Pbft>, chance: &mut Pcg32) {
         self.change_tactics(chance);
         edit(effects, |to, message| {
-            self.knowledge.record(&self.forger, self.forger.me, &message);
+            self.knowledge.record(self.forger.me, &message);
             self.tactics.passes(to, &message).then_some(message)
         });
         self.support(effects);
+        for (to, seq) in self.fetches.drain(..) {
+            effects.send_early(to, Message::Body { seq, requests: forged_requests() });
+        }
         self.flood(now, effects, chance);
         for to in std::mem::take(&mut self.turns).iter() {
             self.turn(to, chance).into_iter().for_each(|message| effects.send_early(to, message));

@@ -56,7 +56,7 @@ mod tests {
     use bytes::Bytes;
     use qlab_bft::request::{ClientRequest, Requests};
     use qlab_kernel::{Index, Input, Lsn, NodeId, Request, Sequence, SessionId, Term, Ticket};
-    use qlab_keys::{Digest, Keyring, SIGNATURE_BYTES, Signature};
+    use qlab_keys::{Digest, Keyring};
 
     use super::*;
 
@@ -70,29 +70,26 @@ mod tests {
     }
 
     /// Rewrites a proposal and a vote to each of three other replicas.
-    fn rewritten(behaviour: &mut dyn Byzantine<Pbft>) -> Vec<(NodeId, Message)> {
+    fn rewritten(behaviour: &mut dyn Byzantine<Pbft>, seed: u64) -> Vec<(NodeId, Message)> {
         let mut effects = Effects::new(Lsn::ZERO);
-        let (view, seq, signature) = (Term(0), Index(1), Signature([0; SIGNATURE_BYTES]));
+        let (view, seq) = (Term(0), Index(1));
         for to in (1..4).map(NodeId) {
-            let pre_prepare =
-                PrePrepare { view, seq, requests: Requests::new(vec![client_request()]), signature };
+            let pre_prepare = PrePrepare { view, seq, requests: Requests::new(vec![client_request()]) };
             effects.send_early(to, Message::PrePrepare(pre_prepare));
             effects.send(to, Message::Commit { view, seq, digest: Digest::default() });
         }
-        behaviour.rewrite(Time(1), &mut effects, &mut rand::SeedableRng::seed_from_u64(1));
+        behaviour.rewrite(Time(1), &mut effects, &mut rand::SeedableRng::seed_from_u64(seed));
         effects.take_sends().map(|outgoing| (outgoing.to, outgoing.message)).collect()
     }
 
     fn client_request() -> ClientRequest {
-        let Input::Request { request, proof, .. } = request(7) else {
-            unreachable!("request() returns a request")
-        };
-        ClientRequest::new(request, proof).unwrap()
+        let Input::Request { request, .. } = request(7) else { unreachable!("request() returns a request") };
+        ClientRequest::new(request, vec![0; 64].into()).unwrap()
     }
 
     #[test]
     fn a_silent_primary_votes_but_does_not_propose() {
-        let sent = rewritten(&mut *begin(Behaviour::Silent, &forger()));
+        let sent = rewritten(&mut *begin(Behaviour::Silent, &forger()), 1);
         assert_eq!(sent.len(), 3);
         assert!(sent.iter().all(|(_, message)| matches!(message, Message::Commit { .. })));
     }
@@ -106,7 +103,7 @@ mod tests {
 
     #[test]
     fn an_equivocating_primary_sends_different_proposals_to_two_groups_of_backups() {
-        let sent = rewritten(&mut *begin(Behaviour::Equivocating, &forger()));
+        let sent = rewritten(&mut *begin(Behaviour::Equivocating, &forger()), 1);
         let proposed = |to: u16| {
             let to_backup = sent.iter().filter(|(receiver, _)| *receiver == NodeId(to));
             let digests = to_backup.filter_map(|(_, message)| match message {
@@ -133,8 +130,8 @@ mod tests {
     #[test]
     fn a_forging_replica_sends_every_message_and_corrupts_some() {
         let mut behaviour = begin(Behaviour::Forging, &forger());
-        let correct = rewritten(&mut Correct);
-        let sent: Vec<_> = (0..20).flat_map(|_| rewritten(&mut *behaviour)).collect();
+        let correct = rewritten(&mut Correct, 1);
+        let sent: Vec<_> = (0..20).flat_map(|seed| rewritten(&mut *behaviour, seed)).collect();
         assert_eq!(sent.len(), 20 * correct.len());
         assert!(sent.iter().any(|message| !correct.contains(message)));
     }

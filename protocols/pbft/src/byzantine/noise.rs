@@ -93,12 +93,14 @@ impl ChangedMessages {
     /// Changes the view, the sequence number or the digest, and signs the result correctly.
     fn sign_another(&self, message: Message, chance: &mut Pcg32) -> Message {
         match message {
-            Message::PrePrepare(PrePrepare { view, seq, requests, .. }) => {
-                self.forger.pre_prepare(near_view(view, chance), near(seq, chance), requests)
-            }
+            Message::PrePrepare(PrePrepare { view, seq, requests, .. }) => Message::PrePrepare(PrePrepare {
+                view: near_view(view, chance),
+                seq: near(seq, chance),
+                requests,
+            }),
             Message::Prepare { view, seq, digest, .. } => {
                 let digest = if chance.random() { digest } else { any_digest(chance) };
-                self.forger.prepare(near_view(view, chance), near(seq, chance), digest)
+                Message::Prepare { view: near_view(view, chance), seq: near(seq, chance), digest }
             }
             Message::Commit { view, seq, digest, .. } => {
                 let digest = if chance.random() { digest } else { any_digest(chance) };
@@ -110,7 +112,7 @@ impl ChangedMessages {
                 Message::ViewChange(Arc::new(self.forger.vote(
                     view,
                     vote.stable.clone(),
-                    vote.prepared.clone(),
+                    vote.reports.clone(),
                 )))
             }
             Message::Status { view, active, stable, executed } => Message::Status {

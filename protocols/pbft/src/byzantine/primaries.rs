@@ -1,36 +1,36 @@
 //! Attacks by primaries: conflicting proposals for different backups, late proposals, none with requests of one client.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use qlab_bft::byzantine::commands_of;
 use qlab_bft::request::Requests;
 use qlab_kernel::{Effects, Index, Input, NodeId, NodeSet, Term, Time};
-use qlab_keys::{Digest, Signature};
+use qlab_keys::Digest;
 use qlab_system::Byzantine;
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
 use super::measured::relayed;
 use super::{Forger, VotingForAll, edit};
-use crate::message::{Message, PrePrepare, Prepared, Signed, ViewChange, acceptance_statement};
+use crate::message::{Message, PrePrepare, Proposal, Report, ViewChange};
 use crate::{Config, Pbft};
 
 /// One of the clients below this number is censored: low numbers are the most likely to exist in a world.
 const CENSORED_MAX: u16 = 3;
 
-/// Number of accepted digests whose signatures an equivocating primary remembers.
+/// Number of accepted digests that an equivocating primary remembers.
 const REMEMBERED_MAX: usize = 256;
 
 /// Proposes different requests to different replicas for the same entry, and votes for both. In a view change, it reports as prepared
-/// whatever 2f other replicas have accepted. Now and then it reports what only f have accepted, which makes its vote invalid.
+/// whatever other replicas have accepted.
 #[derive(Debug)]
 pub struct Equivocating {
     forger: Forger,
     voting: VotingForAll,
-    /// The signatures of other replicas that have accepted an entry.
-    accepted: BTreeMap<Place, BTreeMap<NodeId, Signature>>,
+    /// What other replicas have accepted.
+    accepted: BTreeSet<Place>,
     /// Receivers of the alternative proposal in every view; `None` if they are drawn for each view.
     fixed_receivers: Option<NodeSet>,
     /// For each view: whether a replica receives the alternative proposal, by replica.
@@ -44,7 +44,7 @@ impl Equivocating {
         Self {
             voting: VotingForAll::new(forger.clone()),
             forger,
-            accepted: BTreeMap::new(),
+            accepted: BTreeSet::new(),
             fixed_receivers: None,
             receivers: BTreeMap::new(),
         }
@@ -68,32 +68,26 @@ impl Equivocating {
 
     /// The vote with certificates for a random choice of the digests that other replicas have accepted.
     fn falsify(&self, vote: &ViewChange, chance: &mut Pcg32) -> ViewChange {
-        let needed = self.forger.quorum().faulty() * if chance.random_ratio(1, 8) { 1 } else { 2 };
-        let mut prepared: BTreeMap<Index, Prepared> =
-            vote.prepared.iter().map(|prepared| (prepared.seq, prepared.clone())).collect();
-        for (&(view, seq, digest), others) in &self.accepted {
-            let is_open = view < vote.view && seq > vote.stable.seq;
-            if is_open && others.len() >= needed && chance.random() {
-                let own = (self.forger.me, self.forger.sign(&acceptance_statement(view, seq, &digest)));
-                let mut signatures: Vec<Signed> =
-                    others.iter().map(|(node, signature)| (*node, *signature)).collect();
-                signatures.sort_by_key(|(node, _)| *node != self.forger.primary(view));
-                signatures.truncate(needed);
-                signatures.push(own);
-                signatures.sort_unstable_by_key(|(node, _)| *node);
-                prepared.insert(seq, Prepared { view, seq, digest, signatures });
+        let mut reports: BTreeMap<Index, Report> =
+            vote.reports.iter().map(|it| (it.seq, it.clone())).collect();
+        for &(view, seq, digest) in &self.accepted {
+            if view < vote.view && seq > vote.stable.seq && chance.random() {
+                reports.insert(
+                    seq,
+                    Report { seq, prepared: Some(Proposal { view, digest }), pre_prepared: Vec::new() },
+                );
             }
         }
-        self.forger.vote(vote.view, vote.stable.clone(), prepared.into_values().collect())
+        self.forger.vote(vote.view, vote.stable.clone(), reports.into_values().collect())
     }
 }
 
 impl Byzantine<Pbft> for Equivocating {
     fn receive(&mut self, input: Input<Message>) -> Option<Input<Message>> {
-        if let Input::Message { from, message } = &input
-            && let Some((place, signature)) = acceptance(message)
+        if let Input::Message { message, .. } = &input
+            && let Some(place) = acceptance(message)
         {
-            self.accepted.entry(place).or_default().insert(*from, signature);
+            self.accepted.insert(place);
             if self.accepted.len() > REMEMBERED_MAX {
                 self.accepted.pop_first();
             }
@@ -108,7 +102,7 @@ impl Byzantine<Pbft> for Equivocating {
                 Message::PrePrepare(PrePrepare { view, seq, requests, .. })
                     if self.forger.primary(view) == self.forger.me && self.is_receiver(view, to, chance) =>
                 {
-                    self.forger.pre_prepare(view, seq, alternative_to(&requests))
+                    Message::PrePrepare(PrePrepare { view, seq, requests: alternative_to(&requests) })
                 }
                 Message::ViewChange(vote) if vote.voter == self.forger.me => {
                     Message::ViewChange(Arc::new(self.falsify(&vote, chance)))
@@ -119,13 +113,11 @@ impl Byzantine<Pbft> for Equivocating {
     }
 }
 
-/// What a pre-prepare or prepare accepts, and its signature.
-fn acceptance(message: &Message) -> Option<(Place, Signature)> {
+/// What a pre-prepare or prepare accepts.
+pub(super) fn acceptance(message: &Message) -> Option<Place> {
     match message {
-        Message::PrePrepare(PrePrepare { view, seq, requests, signature }) => {
-            Some(((*view, *seq, *requests.digest()), *signature))
-        }
-        Message::Prepare { view, seq, digest, signature } => Some(((*view, *seq, *digest), *signature)),
+        Message::PrePrepare(PrePrepare { view, seq, requests }) => Some((*view, *seq, *requests.digest())),
+        Message::Prepare { view, seq, digest } => Some((*view, *seq, *digest)),
         _ => None,
     }
 }

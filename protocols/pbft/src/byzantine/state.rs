@@ -76,7 +76,11 @@ impl Byzantine<Pbft> for WrongBodies {
                 Message::PrePrepare(PrePrepare { view, seq, requests, .. })
                     if self.forger.primary(view) == self.forger.me =>
                 {
-                    self.forger.pre_prepare(view, seq, with_invalid_proofs(&requests, chance))
+                    Message::PrePrepare(PrePrepare {
+                        view,
+                        seq,
+                        requests: with_invalid_proofs(&requests, chance),
+                    })
                 }
                 Message::Relay(request) => {
                     Message::Relay(request.with_proof(corrupted(request.proof(), chance)))

@@ -50,6 +50,6 @@ fixed_tactics! {
 }
 
 fixed_tactics! {
-    /// Begins its views with other proposals than their votes demand, or with different ones for different replicas.
+    /// Begins its views with too few votes or wrong ones, or with different ones for different replicas.
     FalseNewViews { leads: true, false_new_view_percent: 70, equivocation_percent: 100 }
 }

@@ -1,6 +1,7 @@
-//! Attacks in the three phases: votes for every digest, and signatures that are valid for some receivers only.
+//! Votes for every digest in the three phases, and signatures that are valid for some receivers only.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use qlab_kernel::{Effects, Input, NodeId, Time};
 use qlab_system::Byzantine;
@@ -22,7 +23,7 @@ pub struct VotingForAll {
 }
 
 impl VotingForAll {
-    /// Signs with the keys of `forger`.
+    /// Acts as the replica of `forger`.
     #[must_use]
     pub const fn new(forger: Forger) -> Self {
         Self { forger, received: Vec::new(), voted: BTreeSet::new() }
@@ -56,7 +57,7 @@ impl Byzantine<Pbft> for VotingForAll {
             }
             let (view, seq, digest) = place;
             if self.forger.primary(view) != self.forger.me {
-                effects.send_early(from, self.forger.prepare(view, seq, digest));
+                effects.send_early(from, Message::Prepare { view, seq, digest });
             }
             effects.send_early(from, Message::Commit { view, seq, digest });
         }
@@ -70,16 +71,13 @@ pub struct BadSignatures;
 impl Byzantine<Pbft> for BadSignatures {
     fn rewrite(&mut self, _: Time, effects: &mut Effects<Pbft>, chance: &mut Pcg32) {
         edit(effects, |_, mut message| {
-            if chance.random() {
-                match &mut message {
-                    Message::Prepare { signature, .. }
-                    | Message::Checkpoint { signature, .. }
-                    | Message::PrePrepare(PrePrepare { signature, .. }) => {
-                        signature.0[chance.random_range(0..64)] ^= 1;
-                    }
-                    _ => {}
-                }
-            }
+            let signature = match &mut message {
+                Message::Checkpoint { signature, .. } => signature,
+                Message::ViewChange(vote) => &mut Arc::make_mut(vote).signature,
+                Message::NewView(new_view) => &mut Arc::make_mut(new_view).signature,
+                _ => return Some(message),
+            };
+            signature.0[chance.random_range(0..64)] ^= u8::from(chance.random::<bool>());
             Some(message)
         });
     }

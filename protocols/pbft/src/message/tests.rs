@@ -1,8 +1,9 @@
 //! Decoding returns what was encoded, and noise does not cause a panic.
 
 use super::*;
-use crate::record::Record;
+use crate::{Config, Record};
 use proptest::prelude::*;
+use qlab_kernel::limits::FRAME_BYTES_MAX;
 use qlab_kernel::{Batch, Request, Sequence, SessionId, Wire};
 
 fn request() -> impl Strategy<Value = ClientRequest> {
@@ -44,25 +45,17 @@ proptest! {
 }
 
 #[test]
-fn an_encoded_view_change_is_not_longer_than_bytes_max() {
-    for (replicas, prepared) in [(4, 0), (4, 7), (7, 3), (13, 1)] {
-        let faulty = (replicas - 1) / 3;
-        let signed = |count: usize| vec![(NodeId(0), Signature([0; 64])); count];
-        let certificate = Prepared {
-            view: Term(0),
-            seq: Index(1),
-            digest: Digest::default(),
-            signatures: signed(2 * faulty + 1),
-        };
-        let vote = ViewChange {
-            view: Term(1),
-            voter: NodeId(0),
-            stable: StableCheckpoint { signatures: signed(2 * faulty + 1), ..StableCheckpoint::default() },
-            prepared: vec![certificate; prepared],
-            signature: Signature([0; 64]),
-        };
+fn the_longest_vote_fits_a_frame() {
+    let (proposal, signature) = (Proposal { view: Term(0), digest: Digest::default() }, Signature([0; 64]));
+    for replicas in (4..=64).step_by(3) {
+        let widest = Config { log_window: ENTRIES_MAX, ..Config::default() }.for_replicas(replicas);
+        let report =
+            Report { seq: Index(1), prepared: Some(proposal), pre_prepared: vec![proposal; replicas - 1] };
+        let signatures = vec![(NodeId(0), signature); replicas - (replicas - 1) / 3];
+        let stable = StableCheckpoint { signatures, ..StableCheckpoint::default() };
+        let vote =
+            ViewChange::signed(Term(1), NodeId(0), stable, vec![report; widest.log_window], |_| signature);
         let bytes = Message::ViewChange(Arc::new(vote)).to_bytes().len();
-        let bytes_max = ViewChange::bytes_max(prepared, replicas);
-        assert!(bytes <= bytes_max && bytes_max <= bytes + 128, "{bytes} and {bytes_max}");
+        assert!(bytes <= FRAME_BYTES_MAX, "{bytes} bytes with {replicas} replicas");
     }
 }

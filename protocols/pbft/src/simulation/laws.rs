@@ -1,14 +1,15 @@
 //! The laws of PBFT, one file for each. They share a ledger: a model of everything that the disks of correct replicas ever held.
 //!
-//! The laws do not rely on the state of a replica. They compute committed entries from durable certificates, verify the
-//! signatures of certificates, and compute the proposals of a new view from its votes. Byzantine replicas are not checked. Each
+//! The laws do not rely on the state of a replica. They compute committed entries from durable certificates, count the
+//! prepares behind each certificate, and check the plan of a new view against its votes. Byzantine replicas are not checked. Each
 //! of them is assumed to hold every certificate.
 //!
 //! B10 (entries are executed in order, once) is G5 and G3. B12 (batch and single verification of signatures agree) is a property test
-//! of the core; a wrong result violates B3. B14 (liveness) is L: all replicas converge after the last fault.
+//! of the core; a wrong result violates B5 or B7. B14 (liveness) is L: all replicas converge after the last fault.
 
 mod b11_conflicting_messages;
 mod b13_timers;
+mod b16_pre_prepares;
 mod b1_agreement;
 mod b2_acceptance;
 mod b3_certificates;
@@ -22,8 +23,9 @@ mod ledger;
 use qlab_engine::laws::{ClientNumber, Laws, ObservedBurst, Verdict};
 use qlab_kernel::{Lsn, NodeId};
 
+use crate::message::Proposal;
 use crate::{Config, Pbft, Record};
-use ledger::Ledger;
+use ledger::{Certificate, Ledger};
 
 /// The checks of all laws, and their common ledger.
 #[derive(Debug)]
@@ -39,6 +41,7 @@ pub struct PbftLaws {
     clients: b9_clients::Clients,
     messages: b11_conflicting_messages::Messages,
     timers: b13_timers::Timers,
+    pre_prepares: b16_pre_prepares::PrePrepares,
 }
 
 impl PbftLaws {
@@ -51,16 +54,20 @@ impl PbftLaws {
                 self.acceptance.check(process, lsn, pre_prepare)?;
                 self.watermarks.check_window(burst, pre_prepare.seq)?;
             }
-            Record::Prepared(prepared) => {
-                b3_certificates::check(burst.node, prepared, &self.ledger)?;
-                self.watermarks.check_window(burst, prepared.seq)?;
+            Record::Prepared { seq, proposal: Proposal { view, digest } } => {
+                let certificate = Certificate { seq: *seq, view: *view, digest: *digest };
+                self.certificates.check(burst.node, &certificate, &self.ledger)?;
+                self.watermarks.check_window(burst, *seq)?;
             }
-            Record::Voted(vote) => self.new_views.check_own_vote(process, vote, &self.ledger)?,
+            Record::Voted(vote) => {
+                self.new_views.check_own_vote(process, vote, &self.ledger)?;
+                b16_pre_prepares::check_vote(vote, &self.ledger)?;
+            }
             Record::Entered { view } => self.new_views.check(burst, *view, lsn, &self.ledger)?,
             Record::Stable(stable) => self.watermarks.check_stable(stable, &self.ledger)?,
-            Record::Body { .. } | Record::Planned { .. } | Record::Image { .. } | Record::Executed { .. } => {
-            }
+            _ => {}
         }
+        self.pre_prepares.write(burst, lsn, record);
         self.ledger.write(process, lsn, record);
         Ok(())
     }
@@ -80,6 +87,7 @@ impl Laws<Pbft> for PbftLaws {
             clients: b9_clients::Clients::new((nodes - 1) / 3 + 1),
             messages: b11_conflicting_messages::Messages::default(),
             timers: b13_timers::Timers::new(config.view_timeout),
+            pre_prepares: b16_pre_prepares::PrePrepares::new(config),
         }
     }
 
@@ -91,6 +99,8 @@ impl Laws<Pbft> for PbftLaws {
         }
         for outgoing in &burst.output.released {
             self.messages.check(burst.node, &outgoing.message)?;
+            self.certificates.note_message(burst.node, &outgoing.message);
+            self.pre_prepares.check_message(burst, &outgoing.message)?;
             self.new_views.check_message(burst.process, &outgoing.message, &self.ledger)?;
             self.view_changes.check_message(burst, &outgoing.message, &self.ledger)?;
             self.watermarks.check_message(burst, &outgoing.message, &self.ledger)?;
@@ -103,6 +113,7 @@ impl Laws<Pbft> for PbftLaws {
     }
 
     fn synced(&mut self, process: usize, durable: Lsn) -> Verdict {
+        self.pre_prepares.synced(process, durable);
         for (certificate, is_committed) in self.ledger.synced(process, durable) {
             self.certificates.check_unique(process, &certificate)?;
             if is_committed {
@@ -128,6 +139,7 @@ impl Laws<Pbft> for PbftLaws {
         self.ledger.started(process, last);
         self.acceptance.started(process, last);
         self.new_views.started(process, last);
+        self.pre_prepares.started(process, last);
         Ok(())
     }
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use qlab_bft::request::Requests;
 use qlab_engine::Setup;
 use qlab_engine::mutants::{LEADERS_CHANGE, Mutant, mutant};
 use qlab_kernel::{Effects, Index, NodeId, Seat, Term, Time};
@@ -23,16 +22,28 @@ pub(crate) const MUTANTS: &[Mutant<Pbft>] = &[
     mutant(COUNTED_TWICE, &["B4", "B1"]),
     mutant(EARLY_COMMIT, &["B4", "B11"]),
     mutant("pbft: 2f commits are enough instead of 2f + 1", &["B4", "B1"]),
-    mutant("pbft: an invalid signature enters a certificate", &["B3"]),
+    mutant("pbft: 2f - 1 prepares are enough instead of 2f", &["B3"]),
     // Views.
     mutant("pbft: a pre-prepare is accepted during a view change", &["B8", "panic"]).under(LEADERS_CHANGE),
-    mutant("pbft: a batch of signatures is accepted if the first signature is valid", &["B3", "B5", "B7"]),
-    mutant(ONLY_OWN_SIGNATURE, &["B5", "B6"]).within(3_000),
-    mutant(LOWEST_VIEW, &["B5", "B6"]).within(2_000),
+    mutant("pbft: a batch of signatures is accepted if the first signature is valid", &["B5", "B7"])
+        .within(3_000),
+    mutant(ONLY_OWN_SIGNATURE, &["B5", "B6", "B7"]).within(3_000),
+    mutant(OPPOSED_DIGEST, &["B5", "B6"]).within(2_000),
+    mutant(UNSUPPORTED_DIGEST, &["B5", "B6"]).within(1_000),
+    mutant(EARLY_NULL, &["B5", "B6"]).within(1_000),
     mutant("pbft: a view-change message omits the prepared requests", &["B6", "B1"]).under(LEADERS_CHANGE),
     mutant(SKIPPED_GAPS, &["B5"]).within(1_000),
-    mutant(UNVERIFIED_PROPOSALS, &["B5", "B6"]).within(1_000),
-    mutant("pbft: a lagging backup signs against the plan of its view", &["B5"]).within(1_000),
+    mutant(UNREPORTED_PLAN, &["B16"]).under(LEADERS_CHANGE),
+    mutant(UNRECORDED_WORD, &["B16"]).within(1_000),
+    mutant(RECALLED_IN_ANY_VIEW, &["B17"]).among("one adversary", one_adversary).within(3_000),
+    mutant(RECALLED_UNPROVED, &["B17"]).among("one adversary", one_adversary).within(1_000),
+    mutant(FORGOTTEN_FOR_GOOD, &["L"])
+        .under("partition,blackout")
+        .with(long_timeouts)
+        .among("one adversary", one_adversary)
+        .within(1_500),
+    mutant(BELIEVED_VOTE, &[PRIMARY_STAYS]).under("none").among("one adversary", one_adversary).within(1_000),
+    mutant("pbft: a lagging backup prepares against the plan of its view", &["B5"]).within(1_000),
     mutant(UNAVAILABLE_DIGEST, &["L"])
         .under("partition,blackout")
         .with(long_timeouts)
@@ -88,8 +99,20 @@ fn one_adversary() -> Setup<Pbft> {
 pub(crate) const EARLY_COMMIT: &str = "pbft: a commit is sent before the prepared certificate is durable";
 pub(crate) const EARLY_EXECUTION: &str = "pbft: an entry is executed before its certificate is durable";
 pub(crate) const SKIPPED_GAPS: &str = "pbft: gaps are skipped instead of filled with null requests";
-pub(crate) const LOWEST_VIEW: &str = "pbft: a new view proposes the digest of the lowest view";
-pub(crate) const UNVERIFIED_PROPOSALS: &str = "pbft: a replica does not verify the proposals of a new view";
+pub(crate) const OPPOSED_DIGEST: &str =
+    "pbft: a plan takes a digest although another is prepared in a later view";
+pub(crate) const UNSUPPORTED_DIGEST: &str =
+    "pbft: a plan takes a digest that only f replicas have pre-prepared";
+pub(crate) const EARLY_NULL: &str = "pbft: a plan drops an entry that is prepared in none of only 2f votes";
+pub(crate) const UNREPORTED_PLAN: &str = "pbft: the digests of a plan do not count as pre-prepared";
+pub(crate) const UNRECORDED_WORD: &str =
+    "pbft: a prepare that rests on the word of peers does not wait for its record";
+pub(crate) const RECALLED_IN_ANY_VIEW: &str =
+    "pbft: a digest is recalled for a view in which its entry was not free";
+pub(crate) const RECALLED_UNPROVED: &str =
+    "pbft: a digest is recalled without checking the proofs of its clients";
+pub(crate) const FORGOTTEN_FOR_GOOD: &str = "pbft: a pre-prepare that a crash has lost is never recalled";
+pub(crate) const BELIEVED_VOTE: &str = "pbft: a backup waits for an entry that a single vote shows";
 pub(crate) const WAITS_FOR_ALL: &str = "pbft: a backup waits for relayed requests that it has not passed on";
 pub(crate) const COUNTED_TWICE: &str = "pbft: two commits of the same replica are both counted";
 pub(crate) const ONLY_OWN_SIGNATURE: &str = "pbft: only the voter's own signature of a vote is verified";
@@ -98,11 +121,6 @@ pub(crate) const UNAVAILABLE_DIGEST: &str =
 
 pub(crate) fn commit_early(seat: Seat, view: Term, seq: Index, digest: Digest, effects: &mut Effects<Pbft>) {
     seat.peers().iter().for_each(|peer| effects.send_early(peer, Message::Commit { view, seq, digest }));
-}
-
-pub(crate) fn without_gaps(proposals: Vec<(Index, Digest)>) -> Vec<(Index, Digest)> {
-    let null = *Requests::null().digest();
-    proposals.into_iter().filter(|(_, digest)| *digest != null).collect()
 }
 
 pub(crate) fn earliest<'a>(received: impl Iterator<Item = &'a Demands>, since: Option<Time>) -> Option<Time> {

@@ -10,7 +10,7 @@ use qlab_keys::{Authentication, Digest};
 use qlab_parts::Configuration;
 
 use crate::byzantine::{Behaviour, Forger, behaviour_by_name};
-use crate::message::{Message, PrePrepare, Prepared};
+use crate::message::{Message, PrePrepare, Proposal, ViewChange};
 use crate::{Config, Pbft, Record};
 
 const OPTIONS: &str = "authentication (macs, signatures), batching, checkpoint_entries, log_window, retained_log_bytes, view_timeout_ms";
@@ -67,7 +67,7 @@ impl ScenarioProtocol for Pbft {
     }
 
     fn records(_: &GivenLog) -> Result<Vec<Record>, String> {
-        Err("a replica of pbft cannot start with a log, because its certificates must be signed by other replicas".to_owned())
+        Err("a replica of pbft cannot start with a log, because its checkpoints must be signed by other replicas".to_owned())
     }
 
     fn state(&self) -> ReplicaState {
@@ -100,13 +100,11 @@ impl ScenarioProtocol for Pbft {
                 vote.voter,
                 vote.view,
                 vote.stable.seq,
-                prepared(&vote.prepared)
+                prepared(vote)
             ),
             Message::NewView(new_view) => {
                 let voters: Vec<String> = new_view.votes.iter().map(|(voter, _)| voter.to_string()).collect();
-                let proposed: Vec<String> = new_view.proposals.iter().map(|it| it.seq.to_string()).collect();
-                let proposed = if proposed.is_empty() { "nothing".to_owned() } else { proposed.join(", ") };
-                format!("{kind} {} by votes of {}: proposes {proposed}", new_view.view, voters.join(", "))
+                format!("{kind} {} by votes of {}", new_view.view, voters.join(", "))
             }
             Message::FetchVotes { view } => format!("{kind} for view {view}"),
             Message::FetchBody { seq, .. } | Message::Body { seq, .. } => format!("{kind} of {seq}"),
@@ -130,8 +128,8 @@ fn place(view: Term, seq: Index) -> String {
     format!("{seq} in view {view}")
 }
 
-fn prepared(list: &[Prepared]) -> String {
-    let places: Vec<String> = list.iter().map(|it| format!("{}@{}", it.seq, it.view)).collect();
+fn prepared(vote: &ViewChange) -> String {
+    let places: Vec<String> = vote.prepared().map(|(seq, it)| format!("{seq}@{}", it.view)).collect();
     if places.is_empty() { "nothing".to_owned() } else { places.join(", ") }
 }
 
@@ -143,7 +141,7 @@ fn log(pbft: &Pbft) -> String {
         let known: Option<Digest> = pbft.committed_at(seq);
         match (known, pbft.prepared_at(seq), pbft.accepted_at(seq)) {
             (Some(_), ..) => "c".to_owned(),
-            (None, Some((view, _)), _) => format!("p{view}"),
+            (None, Some(Proposal { view, .. }), _) => format!("p{view}"),
             (None, None, Some(_)) => "a".to_owned(),
             (None, None, None) => ".".to_owned(),
         }

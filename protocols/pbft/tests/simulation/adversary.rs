@@ -67,20 +67,20 @@ fn without_the_laws_of_pbft_two_pairs_of_twins_break_only_common_laws() {
     assert!(!common.iter().any(|law| law.starts_with('B')), "{common:?}");
 }
 
-/// B5 (a replica signs nothing against its new view) finds this bug at the first signature. Without the laws of PBFT, the adversary
+/// B5 (a replica prepares nothing against its new view) finds this bug at the first prepare. Without the laws of PBFT, the adversary
 /// must carry the attack through to G5 (all replicas apply the same entries).
 #[cfg(feature = "mutants")]
 #[test]
 #[ignore = "can take minutes, and a mutant is active in the whole process, so this test must run alone"]
 #[expect(clippy::print_stdout, reason = "the number of worlds is a result")]
-fn the_adversary_makes_replicas_execute_different_entries_if_backups_sign_against_their_plan() {
+fn the_adversary_makes_replicas_execute_different_entries_if_backups_prepare_against_their_plan() {
     use rayon::prelude::*;
 
     const SEEDS_MAX: u64 = 100_000;
     const SEEDS_AT_ONCE: usize = 200;
 
     let violation = |seed| small_world(seed, Setup { checks_own_laws: false, ..one_adversary() }).violation;
-    qlab_kernel::mutants::activate(Some("pbft: a lagging backup signs against the plan of its view"));
+    qlab_kernel::mutants::activate(Some("pbft: a lagging backup prepares against the plan of its view"));
     let found = (0..SEEDS_MAX).step_by(SEEDS_AT_ONCE).find_map(|first| {
         let seeds = (first..first + SEEDS_AT_ONCE as u64).into_par_iter();
         // In some worlds the bug stalls the cluster instead.

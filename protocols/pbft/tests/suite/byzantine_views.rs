@@ -3,48 +3,31 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use qlab_bft::request::Requests;
 use qlab_driver::cluster::reliable;
-use qlab_kernel::{Batch, Event, Index, NodeId, NodeSet, Term};
-use qlab_keys::{Digest, SIGNATURE_BYTES, Signature};
-use qlab_pbft::message::{NewView, PrePrepare, Prepared, StableCheckpoint, ViewChange};
+use qlab_kernel::{Batch, Event, Index, NodeId, NodeSet, Term, Time};
+use qlab_pbft::message::PrePrepare;
 use qlab_pbft::{Config, Message, Record};
 
-use crate::world::{SECOND, World, as_received, clients, config, lose};
+use crate::world::{SECOND, World, as_received, clients, config, lose, prepared, proposal};
 
-fn vote(world: &World, voter: u16, view: u64, prepared: Vec<Prepared>) -> Arc<ViewChange> {
-    let (stable, signature) = (StableCheckpoint::default(), Signature([0; SIGNATURE_BYTES]));
-    let mut vote = ViewChange { view: Term(view), voter: NodeId(voter), stable, prepared, signature };
-    vote.signature = world.config.keys.sign(NodeId(voter), &vote.digest());
-    Arc::new(vote)
-}
-
-/// Byzantine `primary` proposes a new request to some backups. Returns the request, and the primary's signature with those of the
-/// backups that sent a prepare.
-fn propose(world: &mut World, primary: u16, backups: &[u16], view: u64, seq: u64) -> (Requests, Prepared) {
-    let request = as_received(world.write(3));
-    let PrePrepare { view, seq, requests, signature } = world.proposal(primary, view, seq, request);
-    let digest = *requests.digest();
-    let mut signatures = vec![(NodeId(primary), signature)];
+/// Byzantine `primary` proposes a new request to some backups. Returns the proposal, and how many of them sent a prepare, which is lost.
+fn propose(world: &mut World, primary: u16, backups: &[u16], view: u64, seq: u64) -> (PrePrepare, usize) {
+    let proposal = proposal(view, seq, as_received(world.write(3)));
+    let prepare =
+        Message::Prepare { view: proposal.view, seq: proposal.seq, digest: *proposal.requests.digest() };
+    let mut prepares = 0;
     for &backup in backups {
-        let pre_prepare = PrePrepare { view, seq, requests: requests.clone(), signature };
-        world.receive(backup.into(), primary, Message::PrePrepare(pre_prepare));
+        world.receive(backup.into(), primary, Message::PrePrepare(proposal.clone()));
         let sends = std::mem::take(&mut world.members[usize::from(backup)].sends);
-        signatures.extend(sends.iter().find_map(|outgoing| match outgoing.message {
-            Message::Prepare { digest: of, signature, .. } if of == digest => {
-                Some((NodeId(backup), signature))
-            }
-            _ => None,
-        }));
+        prepares += usize::from(sends.iter().any(|outgoing| outgoing.message == prepare));
     }
-    signatures.sort_unstable_by_key(|(node, _)| *node);
-    (requests, Prepared { view, seq, digest, signatures })
+    (proposal, prepares)
 }
 
-/// Whether replica 3 signs a new request that replica 1 proposes in view 1.
-fn signs(world: &mut World, seq: u64) -> bool {
+/// Whether replica 3 prepares a new request that replica 1 proposes in view 1.
+fn prepares(world: &mut World, seq: u64) -> bool {
     assert_eq!((world.core(3).view(), world.core(3).is_active()), (Term(1), true));
-    propose(world, 1, &[3], 1, seq).1.signatures.len() == 2
+    propose(world, 1, &[3], 1, seq).1 == 1
 }
 
 const fn is_agreement(message: &Message) -> bool {
@@ -55,7 +38,7 @@ const fn is_agreement(message: &Message) -> bool {
 }
 
 #[test]
-fn a_lagging_backup_signs_nothing_up_to_the_checkpoint_of_a_new_view() {
+fn a_lagging_backup_prepares_nothing_up_to_the_checkpoint_of_a_new_view() {
     let mut world = World::new(Config { checkpoint_entries: 2, log_window: 8, ..config() });
     // View 0: 0, 1 and 2 execute entries 1 and 2. Replica 1 keeps its checkpoint message, so only it has the proof.
     lose(&mut world, |from, to, message| {
@@ -74,8 +57,8 @@ fn a_lagging_backup_signs_nothing_up_to_the_checkpoint_of_a_new_view() {
     });
     world.write_to_all(2);
     world.run_until(5 * SECOND, |world| world.core(3).view() == Term(1) && world.core(3).is_active());
-    assert_eq!(world.core(3).begun().unwrap().0.proposals, [], "view 1 begins after the checkpoint at 2");
-    assert_eq!([1, 2, 3].map(|seq| signs(&mut world, seq)), [false, false, true]);
+    assert_eq!(world.core(3).begun().unwrap().plan.digests, [], "view 1 begins after the checkpoint at 2");
+    assert_eq!([1, 2, 3].map(|seq| prepares(&mut world, seq)), [false, false, true]);
 }
 
 /// Entry 5 is committed in view 0. Replica 3 has entered view 1, whose proposal for that entry is above its window. Returns the entry.
@@ -92,7 +75,7 @@ fn plan_above_the_window() -> (World, Batch) {
     world.disconnected = NodeSet::EMPTY;
     lose(&mut world, |_, _, message| is_agreement(message) || matches!(message, Message::State { .. }));
     world.run_until(5 * SECOND, |world| world.core(3).view() == Term(1) && world.core(3).is_active());
-    assert_eq!(world.core(3).begun().unwrap().0.proposals[0].seq, Index(5));
+    assert_eq!(world.core(3).begun().unwrap().plan.last(), Index(5));
     (world, fifth)
 }
 
@@ -107,7 +90,7 @@ fn a_proposal_that_was_above_the_window_binds_when_the_window_moves() {
     let (mut world, fifth) = plan_above_the_window();
     fetch_snapshot(&mut world);
     assert_eq!(world.core(3).accepted_at(Index(5)), world.core(0).committed_at(Index(5)));
-    assert_eq!([5, 6].map(|seq| signs(&mut world, seq)), [false, true]);
+    assert_eq!([5, 6].map(|seq| prepares(&mut world, seq)), [false, true]);
 
     world.disconnected = [NodeId(1)].into_iter().collect();
     world.network = reliable();
@@ -120,53 +103,51 @@ fn a_proposal_that_was_above_the_window_binds_after_a_restart() {
     let (mut world, _) = plan_above_the_window();
     world.members[3].restart();
     fetch_snapshot(&mut world);
-    assert_eq!([5, 6].map(|seq| signs(&mut world, seq)), [false, true]);
+    assert_eq!([5, 6].map(|seq| prepares(&mut world, seq)), [false, true]);
 }
 
 #[test]
 fn the_end_of_the_plan_outlasts_the_release_of_its_record() {
     let (mut world, _) = plan_above_the_window();
-    let first = world.members[3].journal.last().unwrap().0;
-    fetch_snapshot(&mut world);
-    assert!(world.members[3].needed_from() > first, "the snapshot replaces all earlier records");
     let planned = Record::Planned { view: Term(1), last: Index(5) };
+    let first = world.members[3].journal.iter().find(|(_, record)| *record == planned).unwrap().0;
+    fetch_snapshot(&mut world);
+    assert!(world.members[3].needed_from() > first, "the snapshot replaces that record");
     assert!(world.members[3].needed_records().any(|(_, record)| *record == planned));
 }
 
 #[test]
-fn a_replica_whose_journal_lacks_the_end_of_the_plan_signs_nothing_in_that_view() {
+fn a_replica_whose_journal_lacks_the_end_of_the_plan_prepares_nothing_in_that_view() {
     let (mut world, _) = plan_above_the_window();
     world.members[3].journal.retain(|(_, record)| !matches!(record, Record::Planned { .. }));
     world.members[3].restart();
     fetch_snapshot(&mut world);
-    assert_eq!([5, 6].map(|seq| signs(&mut world, seq)), [false, false]);
+    assert_eq!([5, 6].map(|seq| prepares(&mut world, seq)), [false, false]);
 }
 
 #[test]
-fn a_stored_vote_with_short_certificates_is_made_again() {
-    let mut world = World::new(config());
-    world.write_in_turn(0, clients(1));
-    world.disconnected = NodeSet::first(1);
-    lose(&mut world, |_, _, message| matches!(message, Message::ViewChange(_)));
-    world.write_to_all(1);
-    world.run_until(5 * SECOND, |world| (1..4).all(|place| !world.core(place).is_active()));
-    for member in &mut world.members[1..] {
-        let Some((_, Record::Voted(vote))) = member.journal.last_mut() else { panic!("it has voted") };
-        Arc::make_mut(vote).prepared[0].signatures.truncate(2);
-        member.restart();
-    }
-    lose(&mut world, |_, _, _| false);
-    world.run_until(SECOND, |world| (1..4).all(|place| world.core(place).is_active()));
-    assert_eq!(world.core(1).view(), Term(1));
+fn a_plan_beyond_the_window_is_reported_after_a_snapshot_and_a_restart() {
+    let (mut world, _) = plan_above_the_window();
+    let fifth = world.core(0).committed_at(Index(5));
+    // It gets no requests for the entry, so it makes no other record of it.
+    lose(&mut world, |_, _, message| {
+        is_agreement(message) || matches!(message, Message::ViewChange(_) | Message::Body { .. })
+    });
+    world.run_until(5 * SECOND, |world| world.core(3).stable() == Index(4));
+    world.members[3].restart();
+    world.run_until(5 * SECOND, |world| !world.core(3).is_active());
+    let report = &world.last_vote(3).reports[0];
+    assert_eq!((report.seq, Some(report.pre_prepared[0].digest)), (Index(5), fifth));
+    assert_eq!(report.pre_prepared[0].view, Term(1));
 }
 
-/// Replica 0 votes for every view ahead of time with this certificate, and never sends its requests. The network is reliable.
-fn assert_progress_despite(world: &mut World, certificate: &Prepared) {
+/// Replica 0 votes for every view ahead of time with this proposal as prepared, and never sends its requests. The network is reliable.
+fn assert_progress_despite(world: &mut World, proposal: &PrePrepare) {
     for _ in 0..100 {
         world.write_to_all(0);
         for place in 1..4 {
             let view = world.core(place).view().0 + u64::from(world.core(place).is_active());
-            let vote = vote(world, 0, view, vec![certificate.clone()]);
+            let vote = world.vote(0, view, vec![prepared(proposal)]);
             world.receive(place, 0, Message::ViewChange(vote));
         }
         world.pass(Duration::from_millis(100));
@@ -183,25 +164,38 @@ fn a_new_view_does_not_propose_a_digest_whose_requests_no_correct_replica_has() 
         for restarts in [false, true] {
             let mut world = World::new(config());
             world.disconnected = [NodeId(0)].into_iter().collect();
-            let (_, certificate) = propose(&mut world, 0, backups, 0, 1);
-            assert_eq!(certificate.signatures.len(), 1 + backups.len());
+            let (proposal, prepares) = propose(&mut world, 0, backups, 0, 1);
+            assert_eq!(prepares, backups.len());
             if restarts {
                 // The records of the requests are not durable yet.
                 backups.iter().for_each(|backup| world.members[usize::from(*backup)].restart());
             }
-            assert_progress_despite(&mut world, &certificate);
+            assert_progress_despite(&mut world, &proposal);
         }
     }
+}
+
+/// Replica 2 has pre-prepared the digest, but has not stored its requests. So the vote of replica 0 could put it into a plan.
+#[test]
+fn a_new_view_does_not_propose_a_supported_digest_whose_requests_are_lost() {
+    let mut world = World::new(config());
+    world.disconnected = [NodeId(0)].into_iter().collect();
+    let proposal = proposal(0, 1, as_received(world.write(3)));
+    let record =
+        Record::PrePrepared { view: Term(0), first: Index(1), digests: vec![*proposal.requests.digest()] };
+    let member = &mut world.members[2];
+    while member.sync() {}
+    member.journal.push((member.journal.last().unwrap().0.next(), record));
+    member.restart();
+    assert_progress_despite(&mut world, &proposal);
 }
 
 #[test]
 fn a_new_primary_fetches_the_requests_of_a_certificate_that_only_one_vote_has() {
     let mut world = World::new(config());
     world.disconnected = [NodeId(0)].into_iter().collect();
-    let (requests, certificate) = propose(&mut world, 0, &[2, 3], 0, 1);
-    let Prepared { view, seq, digest, ref signatures } = certificate;
-    world.receive(2, 3, Message::Prepare { view, seq, digest, signature: signatures[2].1 });
-    world.members[3].restart();
+    let (PrePrepare { view, seq, requests }, _) = propose(&mut world, 0, &[2, 3], 0, 1);
+    world.receive(2, 3, Message::Prepare { view, seq, digest: *requests.digest() });
     world.settle();
     assert_eq!([1, 2, 3].map(|place| world.core(place).prepared_at(seq).is_some()), [false, true, false]);
 
@@ -211,27 +205,18 @@ fn a_new_primary_fetches_the_requests_of_a_certificate_that_only_one_vote_has() 
     assert_eq!(&world.executed(1)[0], requests.iter().next().unwrap().batch());
 }
 
-/// A signed new-view message that names these votes and proposes nothing.
-fn empty_new_view(world: &World, primary: u16, view: u64, votes: Vec<(NodeId, Digest)>) -> Message {
-    let signature = Signature([0; SIGNATURE_BYTES]);
-    let mut new_view = NewView { view: Term(view), votes, proposals: Vec::new(), signature };
-    new_view.signature = world.config.keys.sign(NodeId(primary), &new_view.statement());
-    Message::NewView(Arc::new(new_view))
-}
-
 #[test]
 fn a_new_view_waits_for_its_votes_although_a_byzantine_replica_sends_another_one() {
     let mut world = World::new(config());
     world.disconnected = [NodeId(0)].into_iter().collect();
     world.write_to_all(0);
-    // A new-view message of replica 0 for a later view of its own. The votes that it names do not exist.
-    let names = (0..3).map(|voter| (NodeId(voter), Digest::default())).collect();
-    let other = empty_new_view(&world, 0, 400, names);
+    // A new-view message of replica 0 for a later view of its own. The votes that it names are never sent.
+    let other = world.new_view(0, 400, &[0, 1, 2].map(|voter| world.vote(voter, 400, Vec::new())));
     for _ in 0..1000 {
         // Only the primary of a view gets the vote of replica 0 for it, so the backups must fetch that vote.
         for place in 1..4 {
             let view = (world.core(place).view().0 + 1..).find(|view| view % 4 == place as u64).unwrap();
-            let vote = vote(&world, 0, view, Vec::new());
+            let vote = world.vote(0, view, Vec::new());
             world.receive(place, 0, Message::ViewChange(vote));
         }
         world.members.iter_mut().for_each(|member| member.pass(Duration::from_millis(50)));
@@ -259,53 +244,23 @@ fn a_view_is_entered_once_although_the_messages_of_two_senders_wait_for_votes() 
     });
     world.write_to_all(0);
     world.run_until(SECOND, |world| world.core(2).view() == Term(1) && world.core(2).is_active());
-    let (new_view, votes) = world.core(2).begun().map(|(it, votes)| (it.clone(), votes.to_vec())).unwrap();
+    let (new_view, votes) =
+        world.core(2).begun().map(|it| (Arc::clone(&it.new_view), it.votes.clone())).unwrap();
     for from in [1, 2] {
-        world.receive(3, from, Message::NewView(Arc::new(new_view.clone())));
+        world.receive(3, from, Message::NewView(Arc::clone(&new_view)));
     }
     votes.into_iter().for_each(|vote| world.receive(3, 2, Message::ViewChange(vote)));
     let entered = world.members[3].events.iter().filter(|event| **event == Event::ViewEntered(Term(1)));
     assert_eq!(entered.count(), 1);
 }
 
+/// The vote is the only sign of the entry, and it may lie.
 #[test]
-fn a_prepare_with_an_invalid_signature_is_replaced_by_the_next_one() {
+fn a_single_vote_with_a_certificate_deposes_no_primary() {
     let mut world = World::new(config());
-    world.network = Box::new(|from, _, mut message| {
-        if let (1, Message::Prepare { signature, .. }) = (from.0, &mut message) {
-            signature.0[0] ^= 1;
-        }
-        Some(message)
-    });
-    world.write_in_turn(0, clients(1));
-    for place in [0, 2, 3] {
-        let signers = world.members[place].journal.iter().find_map(|(_, record)| match record {
-            Record::Prepared(prepared) => Some(prepared.signatures.iter().map(|(node, _)| node.0).collect()),
-            _ => None,
-        });
-        assert_eq!(signers, Some(vec![0, 2, 3]));
-    }
-}
-
-#[test]
-fn a_primary_that_has_spent_its_budget_can_send_each_named_vote_once() {
-    for (corrupted_copies, verified, begins) in [(0, 0, true), (5, 1, false)] {
-        let mut world = World::new(config());
-        let votes = [0, 1, 2].map(|voter| vote(&world, voter, 1, vec![]));
-        let signature = Signature([0; SIGNATURE_BYTES]);
-        let corrupted = Message::ViewChange(Arc::new(ViewChange { signature, ..(*votes[0]).clone() }));
-        votes[1..]
-            .iter()
-            .for_each(|vote| world.receive(3, vote.voter.0, Message::ViewChange(Arc::clone(vote))));
-        // These cost as much as one long vote.
-        (0..1_024).for_each(|_| world.receive(3, 1, corrupted.clone()));
-        let names = votes.iter().map(|vote| (vote.voter, vote.digest())).collect();
-        let new_view = empty_new_view(&world, 1, 1, names);
-        world.receive(3, 1, new_view);
-        let before = world.members[3].counter("verifications");
-        (0..corrupted_copies).for_each(|_| world.receive(3, 1, corrupted.clone()));
-        assert_eq!(world.members[3].counter("verifications") - before, verified);
-        world.receive(3, 1, Message::ViewChange(Arc::clone(&votes[0])));
-        assert_eq!((world.core(3).view(), world.core(3).is_active()), (Term(1), begins));
-    }
+    let claimed = proposal(0, 9, as_received(world.write(3)));
+    let vote = world.vote(3, 1, vec![prepared(&claimed)]);
+    (0..3).for_each(|place| world.receive(place, 3, Message::ViewChange(Arc::clone(&vote))));
+    world.run_until(5 * SECOND, |world| world.members[0].now >= Time(0) + 4 * SECOND);
+    assert_eq!([0, 1, 2].map(|place| world.core(place).view()), [Term(0); 3]);
 }

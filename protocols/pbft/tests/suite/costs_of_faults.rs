@@ -1,10 +1,11 @@
 //! What a fault costs with the default options and many waiting requests.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
 use qlab_kernel::{Index, NodeId, Term, Wire};
+use qlab_pbft::message::ViewChange;
 use qlab_pbft::{Config, Message};
 
 use crate::world::{SECOND, World, clients, config, lose};
@@ -94,41 +95,24 @@ fn after_a_view_change_with_a_long_plan() -> World {
 #[test]
 fn statuses_without_an_answer_use_up_the_budget_of_their_sender_alone() {
     let mut world = after_a_view_change_with_a_long_plan();
-    for number in 0..400 {
+    for number in 0..1_200 {
         let executed = Index(number % 2);
         world.receive(2, 0, Message::Status { view: Term(1), active: true, stable: Index(0), executed });
     }
     assert_eq!(answered_statuses(&mut world, 0), 0);
-    // Each costs the plan twice, in its walk and in the new-view message: about 100 KiB of 16 MiB.
-    assert!((130..160).contains(&answered_statuses(&mut world, 3)));
+    // Each costs the plan in its walk, and as many reported entries: about 34 KiB of 16 MiB.
+    assert!((460..520).contains(&answered_statuses(&mut world, 3)));
 }
 
 #[test]
-fn repeated_votes_use_up_the_budget_of_their_sender_alone() {
+fn invalid_votes_use_up_the_budget_of_their_sender_alone() {
     let mut world = World::new(config());
-    world.write_in_turn(0, clients(10));
-    world.disconnected.insert(NodeId(0));
-    // Replica 2 gets the vote of replica 3, and the new view only later.
-    let seen = Rc::new(RefCell::new((None, None)));
-    let kept = Rc::clone(&seen);
-    world.network = Box::new(move |from, to, message| {
-        match message {
-            Message::ViewChange(_) if from == NodeId(3) => kept.borrow_mut().0 = Some(message.clone()),
-            Message::NewView(_) if to == NodeId(2) => return kept.borrow_mut().1.replace(message).and(None),
-            _ => {}
-        }
-        Some(message)
-    });
-    world.write_to_all(0);
-    world.run_until(5 * SECOND, |_| seen.borrow().1.is_some());
-    let (Some(vote), Some(new_view)) = seen.take() else { panic!("replica 3 has not voted") };
-    for _ in 0..10_000 {
-        world.receive(2, 3, vote.clone());
-    }
-    world.receive(2, 1, new_view);
-    while world.members[2].sync() {}
-    assert_eq!(answered_statuses(&mut world, 3), 0);
-    assert_ne!(answered_statuses(&mut world, 0), 0);
+    let votes = [0, 1].map(|voter| world.vote(voter, 1, Vec::new()));
+    let corrupted = ViewChange { signature: votes[1].signature, ..(*votes[0]).clone() };
+    (0..10_000).for_each(|_| world.receive(3, 2, Message::ViewChange(corrupted.clone().into())));
+    assert_eq!(world.core(3).work().verified(), 1_024);
+    votes.into_iter().for_each(|vote| world.receive(3, vote.voter.0, Message::ViewChange(vote)));
+    assert_eq!(world.core(3).view(), Term(1));
 }
 
 #[test]
@@ -157,11 +141,11 @@ fn after_a_lone_vote() -> World {
 }
 
 #[test]
-fn a_lone_vote_is_verified_only_when_a_view_change_needs_it() {
+fn a_lone_vote_is_verified_once_and_counts_in_the_next_view_change() {
     let mut world = after_a_lone_vote();
     let before = world.core(1).work().verified();
     world.pass(5 * SECOND);
-    assert_eq!((world.core(3).view(), world.core(1).work().verified()), (Term(1), before));
+    assert_eq!((world.core(3).view(), world.core(1).work().verified()), (Term(1), before + 1));
     world.disconnected.insert(NodeId(0));
     world.write_to_all(0);
     world.run_until(SECOND, |world| world.have_executed(1..4, 1_002));

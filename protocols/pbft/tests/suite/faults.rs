@@ -11,7 +11,7 @@ use qlab_kernel::{Event, Index, Lsn, NodeId, NodeSet, Request, Term};
 use qlab_keys::{Digest, MAC_BYTES};
 use qlab_pbft::{Config, Message, Record};
 
-use crate::world::{SECOND, World, as_received, clients, config, lose, partly_valid, signed};
+use crate::world::{SECOND, World, as_received, clients, config, lose, partly_valid, proposal, signed};
 
 /// Frequent checkpoints and snapshots, and no executed entries kept for replicas that are behind.
 fn small() -> Config {
@@ -56,8 +56,8 @@ fn a_primary_with_conflicting_proposals_is_replaced_and_replicas_agree() {
     let mut world = World::new(config());
     world.disconnected = [NodeId(0)].into_iter().collect();
     let (one, two) = (world.write(1), world.write(2));
-    let first = Message::PrePrepare(world.proposal(0, 0, 1, as_received(one.clone())));
-    let second = Message::PrePrepare(world.proposal(0, 0, 1, as_received(two.clone())));
+    let first = Message::PrePrepare(proposal(0, 1, as_received(one.clone())));
+    let second = Message::PrePrepare(proposal(0, 1, as_received(two.clone())));
     world.receive(1, 0, first.clone());
     world.receive(2, 0, first.clone());
     world.receive(3, 0, second.clone());
@@ -239,11 +239,11 @@ fn an_entry_of_a_new_view_is_executed_after_restarts_although_no_client_waits() 
 fn an_accepted_entry_binds_after_a_restart_without_the_record_of_its_view() {
     let mut world = World::new(config());
     let (one, two) = (world.write(1), world.write(2));
-    let first = world.proposal(3, 3, 1, as_received(one));
+    let first = proposal(3, 1, as_received(one));
     let entered = Record::Entered { view: Term(3) };
     world.members[0].journal = vec![(Lsn(7), Record::Accepted(first)), (Lsn(8), entered)];
     world.members[0].restart();
-    let second = Message::PrePrepare(world.proposal(3, 3, 1, as_received(two)));
+    let second = Message::PrePrepare(proposal(3, 1, as_received(two)));
     world.receive(0, 3, second);
     world.settle();
     assert!(world.members[0].events.contains(&Event::Misbehaved(NodeId(3))), "{}", world.summary());
@@ -404,7 +404,7 @@ fn requests_without_a_valid_proof_are_ignored() {
 }
 
 #[test]
-fn a_view_change_verifies_each_signature_of_a_certificate_once() {
+fn a_view_change_verifies_only_the_signatures_of_its_votes_and_its_new_view() {
     const ENTRIES: usize = 100;
     let mut world = World::new(config());
     world.write_in_turn(0, clients(ENTRIES));
@@ -415,11 +415,7 @@ fn a_view_change_verifies_each_signature_of_a_certificate_once() {
     world.disconnected.insert(NodeId(0));
     world.write_to_all(1);
     world.run_until(10 * SECOND, |world| (1..4).all(|place| world.core(place).executed() > Index(100)));
-    for (before, after) in before.into_iter().zip(verified(&world)) {
-        // The three votes contain nine signatures for each entry, and at most one is new here. Two more prepare the entry again.
-        let each = (after - before) as f64 / ENTRIES as f64;
-        assert!(each < 3.5, "{each} signatures verified for each entry");
-    }
+    assert_eq!((before, verified(&world)), (vec![0; 3], vec![2, 3, 3]));
 }
 
 #[test]

@@ -7,10 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use qlab_bft::request::ClientRequest;
 use qlab_kernel::{Batch, NodeId, Request, Term};
-use qlab_pbft::message::acceptance_statement;
 use qlab_pbft::{Config, Message};
 
-use crate::world::{SECOND, World, as_received, config, lose, partly_valid, signed};
+use crate::world::{SECOND, World, as_received, config, lose, partly_valid, proposal, signed};
 
 const BYZANTINE: u16 = 3;
 
@@ -366,7 +365,7 @@ fn a_client_whose_proof_a_primary_has_corrupted_regains_its_standing() {
     let mut world = World::new(config());
     let entries_before = entries_for_a_burst(&mut world);
     let corrupted = valid_at(&new_requests(&mut world, 0, 1)[0], |_| false);
-    let proposal = Message::PrePrepare(world.proposal(0, 0, world.core(1).executed().next().0, corrupted));
+    let proposal = Message::PrePrepare(proposal(0, world.core(1).executed().next().0, corrupted));
     world.disconnected.insert(NodeId(0));
     (1..4).for_each(|backup| world.receive(backup, 0, proposal.clone()));
     world.write_to_all(1);
@@ -437,16 +436,15 @@ fn demands_with_different_vouchers_share_an_entry() {
 fn f_replicas_get_no_forged_request_accepted_or_repaired() {
     let mut world = World::of_seven(config());
     let forged = valid_at(&new_requests(&mut world, 0, 1)[0], |_| false);
-    let proposal = world.proposal(0, 0, world.core(1).executed().next().0, forged.clone());
+    let proposal = proposal(0, world.core(1).executed().next().0, forged.clone());
     let (view, seq, digest) = (proposal.view, proposal.seq, *proposal.requests.digest());
-    let signature = world.config.keys.sign(NodeId(6), &acceptance_statement(view, seq, &digest));
     let vouch = Message::Vouch { request: forged.copy_digest() };
     let repairs = |world: &mut World| {
         world.receive(1, 6, Message::Relay(forged.clone()));
         world.members[1].sends.iter().any(|sent| matches!(sent.message, Message::Relay(_)))
     };
     world.receive(1, 0, Message::PrePrepare(proposal));
-    world.receive(1, 6, Message::Prepare { view, seq, digest, signature });
+    world.receive(1, 6, Message::Prepare { view, seq, digest });
     [0, 6].into_iter().for_each(|faulty| world.receive(1, faulty, vouch.clone()));
     assert_eq!((repairs(&mut world), world.core(1).accepted_at(seq)), (false, None));
     world.receive(1, 2, vouch);

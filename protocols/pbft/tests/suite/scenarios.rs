@@ -79,8 +79,7 @@ fn signatures(world: &World) -> [u64; 2] {
     ["signatures", "verifications"].map(count)
 }
 
-/// OSDI '99 §4.2: with n = 3f + 1, an entry costs n − 1 pre-prepares, (n − 1)² prepares and n (n − 1) commits. It also costs n
-/// signatures, and each replica verifies 2f.
+/// OSDI '99 §4.2: with n = 3f + 1, an entry costs n − 1 pre-prepares, (n − 1)² prepares and n (n − 1) commits. It costs no signature.
 #[test]
 fn the_messages_and_signatures_of_an_entry_match_the_formula() {
     let mut world = World::new(config());
@@ -101,7 +100,7 @@ fn the_messages_and_signatures_of_an_entry_match_the_formula() {
     assert!(world.have_executed(0..4, 1), "{}", world.summary());
     assert_eq!(*sent.borrow(), [3, 9, 12, 0]);
     let after = signatures(&world);
-    assert_eq!([after[0] - before[0], after[1] - before[1]], [4, 8]);
+    assert_eq!([after[0] - before[0], after[1] - before[1]], [0, 0]);
 }
 
 #[test]
@@ -110,7 +109,7 @@ fn every_replica_verifies_the_signature_of_a_client() {
     let before = signatures(&world);
     world.write_in_turn(0, [0]);
     let after = signatures(&world);
-    assert_eq!([after[0] - before[0], after[1] - before[1]], [4, 8 + 4]);
+    assert_eq!([after[0] - before[0], after[1] - before[1]], [0, 4]);
 }
 
 #[test]

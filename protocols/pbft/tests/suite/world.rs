@@ -1,6 +1,7 @@
 //! Four or seven replicas, and their clients.
 
 use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,8 +9,8 @@ use qlab_bft::request::{ClientRequest, Requests};
 use qlab_driver::cluster::Cluster;
 use qlab_kernel::{Batch, Commit, Index, Input, NodeId, Request, Sequence, SessionId, Term, Ticket};
 use qlab_keys::{Authentication, Keyring, MAC_BYTES, Prover};
-use qlab_pbft::message::{PrePrepare, acceptance_statement};
-use qlab_pbft::{Config, Message, Pbft};
+use qlab_pbft::message::{NewView, PrePrepare, Proposal, Report, StableCheckpoint, ViewChange};
+use qlab_pbft::{Config, Message, Pbft, Record};
 
 pub(crate) const REPLICAS: usize = 4;
 pub(crate) const CLIENTS: usize = 4;
@@ -94,11 +95,25 @@ impl World {
         (request, proof)
     }
 
-    /// A signed proposal of a Byzantine primary.
-    pub(crate) fn proposal(&self, primary: u16, view: u64, seq: u64, request: ClientRequest) -> PrePrepare {
-        let (view, seq, requests) = (Term(view), Index(seq), Requests::new(vec![request]));
-        let statement = acceptance_statement(view, seq, requests.digest());
-        PrePrepare { view, seq, requests, signature: self.config.keys.sign(NodeId(primary), &statement) }
+    /// A vote without a checkpoint, as a Byzantine replica can make it.
+    pub(crate) fn vote(&self, voter: u16, view: u64, reports: Vec<Report>) -> Arc<ViewChange> {
+        let sign = |statement: &_| self.config.keys.sign(NodeId(voter), statement);
+        Arc::new(ViewChange::signed(Term(view), NodeId(voter), StableCheckpoint::default(), reports, sign))
+    }
+
+    /// The last vote in a replica's journal.
+    pub(crate) fn last_vote(&self, place: usize) -> &ViewChange {
+        let mut records = self.members[place].journal.iter().rev();
+        let vote =
+            records.find_map(|(_, record)| if let Record::Voted(vote) = record { Some(vote) } else { None });
+        vote.expect("the replica has voted")
+    }
+
+    /// A new-view message that names these votes.
+    pub(crate) fn new_view(&self, signer: u16, view: u64, votes: &[Arc<ViewChange>]) -> Message {
+        let names = votes.iter().map(|vote| (vote.voter, vote.digest())).collect();
+        let sign = |statement: &_| self.config.keys.sign(NodeId(signer), statement);
+        Message::NewView(Arc::new(NewView::signed(Term(view), names, sign)))
     }
 
     /// A client sends a new write to one replica.
@@ -151,6 +166,20 @@ impl World {
             format!("\n{place}: {view} active {active} stable {stable} executed {executed} records {records}")
         };
         (0..self.members.len()).map(line).collect()
+    }
+}
+
+/// A proposal of a Byzantine primary.
+pub(crate) fn proposal(view: u64, seq: u64, request: ClientRequest) -> PrePrepare {
+    PrePrepare { view: Term(view), seq: Index(seq), requests: Requests::new(vec![request]) }
+}
+
+/// The report that a proposal is prepared.
+pub(crate) fn prepared(PrePrepare { view, seq, requests }: &PrePrepare) -> Report {
+    Report {
+        seq: *seq,
+        prepared: Some(Proposal { view: *view, digest: *requests.digest() }),
+        pre_prepared: Vec::new(),
     }
 }
 

@@ -12,7 +12,7 @@ use rand_pcg::Pcg32;
 use super::tactics::Evidence;
 use super::{Adversary, Progress, pick};
 use crate::byzantine::any_digest;
-use crate::message::{Message, ViewChange};
+use crate::message::{Message, PrePrepare, ViewChange};
 
 /// Copies of a request for data that exceed a small budget.
 const FLOOD_COPIES: usize = 12;
@@ -38,8 +38,8 @@ impl Adversary {
         let (forger, knowledge) = (&self.forger, &self.knowledge);
         let digest = self.digest_at(seq, chance);
         Some(match chance.random_range(0..18) {
-            0 | 1 => forger.pre_prepare(view, seq, self.any_body(chance)),
-            2 => forger.prepare(view, seq, digest),
+            0 | 1 => Message::PrePrepare(PrePrepare { view, seq, requests: self.any_body(chance) }),
+            2 => Message::Prepare { view, seq, digest },
             3 => Message::Commit { view, seq, digest },
             4 => {
                 let (seq, digest) = any_of(&knowledge.checkpoints, chance)?.0;
@@ -69,11 +69,11 @@ impl Adversary {
         })
     }
 
-    /// A recorded vote: unchanged, or for `view` without its certificates and signed with the adversary's key.
+    /// A recorded vote: unchanged, or for `view` without its reports and signed with the adversary's key.
     fn vote_of_any_replica(&self, view: Term, chance: &mut Pcg32) -> Option<Arc<ViewChange>> {
         let mut vote = ViewChange::clone(any_of(&self.knowledge.votes, chance)?.1);
         if chance.random() {
-            (vote.view, vote.prepared) = (view, Vec::new());
+            (vote.view, vote.reports) = (view, Vec::new());
             vote.signature = self.forger.sign(&vote.digest());
         }
         Some(Arc::new(vote))
@@ -98,12 +98,12 @@ impl Adversary {
     }
 
     /// The digest of any body, or one of no body.
-    pub(super) fn digest(&self, chance: &mut Pcg32) -> Digest {
+    fn digest(&self, chance: &mut Pcg32) -> Digest {
         if chance.random() { *self.any_body(chance).digest() } else { any_digest(chance) }
     }
 
     /// Mostly a digest that was proposed for this entry.
-    fn digest_at(&self, seq: Index, chance: &mut Pcg32) -> Digest {
+    pub(super) fn digest_at(&self, seq: Index, chance: &mut Pcg32) -> Digest {
         let proposed = self.knowledge.bodies.range((seq, Digest::default())..(seq.next(), Digest::default()));
         let digests: Vec<Digest> = proposed.map(|((_, digest), _)| *digest).collect();
         if digests.is_empty() || chance.random_ratio(1, 4) {

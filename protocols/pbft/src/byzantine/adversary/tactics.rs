@@ -25,9 +25,11 @@ pub(in crate::byzantine) struct Tactics {
     pub(in crate::byzantine) checkpoint: Evidence,
     /// The certificate of each entry in these votes.
     pub(in crate::byzantine) certificates: Evidence,
+    /// Whether these votes report every known digest as pre-prepared in the last view.
+    pub(in crate::byzantine) pre_prepares_all: bool,
     /// Whether the adversary builds the new-view messages of its views, and proposes for every entry in a backup's window.
     pub(in crate::byzantine) leads: bool,
-    /// Percentage of the new-view messages that do not follow from their votes.
+    /// Percentage of the new-view messages that name too few votes, or wrong ones.
     pub(in crate::byzantine) false_new_view_percent: u32,
     /// Percentage of the proposals and new-view messages that differ from those for the other backups.
     pub(in crate::byzantine) equivocation_percent: u32,
@@ -46,7 +48,7 @@ pub(in crate::byzantine) enum VotedView {
     NextOfReceiver,
 }
 
-/// Which one of the provable checkpoints, or of the provable certificates of an entry, a vote reports.
+/// Which one of the provable checkpoints, or of the known proposals for an entry, a vote reports.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::byzantine) enum Evidence {
     Omitted,
@@ -54,7 +56,7 @@ pub(in crate::byzantine) enum Evidence {
     Oldest,
     /// Any of them, or none.
     Any,
-    /// One that is not provable. Its signatures are made with the wrong key.
+    /// A checkpoint whose signatures are made with the wrong key, or any digest as prepared in the last view.
     Forged,
 }
 
@@ -82,6 +84,7 @@ impl Tactics {
         votes: None,
         checkpoint: Evidence::Newest,
         certificates: Evidence::Newest,
+        pre_prepares_all: false,
         leads: false,
         false_new_view_percent: 0,
         equivocation_percent: 0,
@@ -111,7 +114,8 @@ impl Tactics {
             } else {
                 pick(chance, &[Omitted, Newest, Newest, Newest, Any, Forged])
             },
-            certificates: pick(chance, &[Omitted, Newest, Newest, Newest, Oldest, Any, Forged]),
+            certificates: pick(chance, &[Omitted, Newest, Newest, Oldest, Any, Forged, Forged]),
+            pre_prepares_all: chance.random(),
             leads: chance.random_bool(active),
             false_new_view_percent: pick(chance, &[0, 0, 50]),
             equivocation_percent: pick(chance, &[0, 0, 40]),

@@ -6,7 +6,7 @@ use super::tactics::{Evidence, KINDS};
 use super::*;
 use crate::Config;
 use crate::byzantine::{ConstantViewChanges, FalseNewViews, FalseVotes};
-use crate::message::{Signed, StableCheckpoint, ViewChange, acceptance_statement, checkpoint_statement};
+use crate::message::{Signed, StableCheckpoint, ViewChange, checkpoint_statement};
 
 const FIRST: Digest = Digest([1; 32]);
 const SECOND: Digest = Digest([2; 32]);
@@ -27,14 +27,13 @@ fn sent_to(adversary: &mut dyn Byzantine<Pbft>, to: u16) -> Vec<Message> {
     effects.take_sends().filter(|it| it.to == NodeId(to)).map(|it| it.message).collect()
 }
 
-/// Replicas 0 and 2 sign a checkpoint at 2, and two digests for entry 3 in views 0 and 2. Only replica 0 signs entry 4.
+/// Replicas 0 and 2 sign a checkpoint at 2, and prepare two digests for entry 3 in views 0 and 2.
 fn show_signatures(adversary: &mut dyn Byzantine<Pbft>) {
     for from in [0, 2] {
         receive(adversary, from, replica(from).checkpoint(Index(2), FIRST));
-        receive(adversary, from, replica(from).prepare(Term(0), Index(3), FIRST));
-        receive(adversary, from, replica(from).prepare(Term(2), Index(3), SECOND));
+        receive(adversary, from, Message::Prepare { view: Term(0), seq: Index(3), digest: FIRST });
+        receive(adversary, from, Message::Prepare { view: Term(2), seq: Index(3), digest: SECOND });
     }
-    receive(adversary, 0, replica(0).prepare(Term(0), Index(4), FIRST));
 }
 
 fn show_votes(adversary: &mut dyn Byzantine<Pbft>, view: u64) {
@@ -66,42 +65,42 @@ fn valid_signers(signatures: &[Signed], statement: Statement) -> Vec<u16> {
     signatures.iter().filter(is_valid).map(|(node, _)| node.0).collect()
 }
 
-/// Sequence number, view and valid signers of each certificate.
-fn certificates(vote: &ViewChange) -> Vec<(u64, u64, Vec<u16>)> {
-    let all = vote.prepared.iter().map(|it| {
-        (
-            it.seq.0,
-            it.view.0,
-            valid_signers(&it.signatures, acceptance_statement(it.view, it.seq, &it.digest)),
-        )
-    });
-    all.collect()
+/// Sequence number, view and digest of each certificate.
+fn certificates(vote: &ViewChange) -> Vec<(u64, u64, Digest)> {
+    vote.prepared().map(|(seq, it)| (seq.0, it.view.0, it.digest)).collect()
 }
 
 #[test]
-fn recorded_signatures_and_the_own_key_make_valid_certificates_and_checkpoints() {
+fn recorded_signatures_and_the_own_key_make_a_valid_checkpoint() {
     let vote = vote_with(Evidence::Newest, Evidence::Newest);
     assert_eq!(valid_signers(&vote.stable.signatures, checkpoint_statement(Index(2), &FIRST)), [0, 1, 2]);
-    assert_eq!(certificates(&vote), [(3, 2, vec![0, 1, 2])]);
+    assert_eq!(certificates(&vote), [(3, 2, SECOND)]);
 }
 
 #[test]
 fn a_vote_can_omit_its_checkpoint_and_report_an_old_view() {
     let vote = vote_with(Evidence::Omitted, Evidence::Oldest);
     assert_eq!(vote.stable, StableCheckpoint::default());
-    assert_eq!(certificates(&vote), [(3, 0, vec![0, 1, 2])]);
+    assert_eq!(certificates(&vote), [(3, 0, FIRST)]);
 }
 
 #[test]
 fn the_adversary_cannot_sign_for_other_replicas() {
-    let forged = certificates(&vote_of(&mut FalseVotes::new(replica(1))));
-    assert!(!forged.is_empty() && forged.iter().all(|(_, _, signers)| signers == &[1]), "{forged:?}");
+    let StableCheckpoint { seq, digest, signatures } = vote_with(Evidence::Forged, Evidence::Omitted).stable;
+    assert_eq!(valid_signers(&signatures, checkpoint_statement(seq, &digest)), [1]);
+}
+
+#[test]
+fn false_votes_are_well_formed_and_claim_certificates_of_the_last_view() {
+    let vote = vote_of(&mut FalseVotes::new(replica(1)));
+    assert!(vote.is_formed(replica(1).quorum(), 4));
+    assert!(certificates(&vote).iter().any(|(seq, view, _)| (*seq, *view) == (3, 2)), "{vote:?}");
 }
 
 #[test]
 fn constant_view_changes_are_empty_votes() {
     let vote = vote_of(&mut ConstantViewChanges::new(replica(1)));
-    assert_eq!((vote.view, vote.stable.seq, vote.prepared), (Term(3), Index::ZERO, Vec::new()));
+    assert_eq!((vote.view, vote.stable.seq, vote.reports), (Term(3), Index::ZERO, Vec::new()));
 }
 
 #[test]
@@ -145,7 +144,10 @@ fn two_adversaries_do_not_answer_each_other_without_end() {
     let tactics = Tactics { supports: true, votes: Some(VotedView::NextOfReceiver), ..Tactics::CORRECT };
     let mut pair = [1, 2].map(|node| Adversary::with(replica(node), tactics));
     let vote = replica(2).vote(Term(1), StableCheckpoint::default(), Vec::new());
-    let mut messages = vec![replica(2).prepare(Term(0), Index(1), FIRST), Message::ViewChange(vote.into())];
+    let mut messages = vec![
+        Message::Prepare { view: Term(0), seq: Index(1), digest: FIRST },
+        Message::ViewChange(vote.into()),
+    ];
     for (place, other) in [(0, 2), (1, 1), (0, 2)] {
         assert!(!messages.is_empty());
         messages.into_iter().for_each(|message| receive(&mut pair[place], other, message));

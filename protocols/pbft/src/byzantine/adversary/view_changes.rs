@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use qlab_bft::request::Requests;
 use qlab_kernel::{Index, Term};
 use qlab_keys::Digest;
 use rand::RngExt;
@@ -11,12 +10,11 @@ use rand_pcg::Pcg32;
 
 use super::tactics::Evidence;
 use super::{Adversary, pick};
-use crate::byzantine::any_digest;
-use crate::message::{Message, NewView, StableCheckpoint, ViewChange};
-use crate::new_view::plan;
+use crate::byzantine::{any_digest, forged_requests};
+use crate::message::{Message, NewView, Proposal, Report, StableCheckpoint, ViewChange};
 
 impl Adversary {
-    /// A vote of the adversary. It is valid unless its evidence is forged.
+    /// A vote of the adversary. It is valid unless its checkpoint is forged: no replica can check its reports.
     pub(super) fn vote(
         &self,
         view: Term,
@@ -24,26 +22,38 @@ impl Adversary {
         certificates: Evidence,
         chance: &mut Pcg32,
     ) -> Arc<ViewChange> {
-        let (forger, knowledge) = (&self.forger, &self.knowledge);
         let stable = self.stable(checkpoint, chance);
         let window = (stable.seq.0 + 1..=stable.seq.0 + self.window()).map(Index);
-        let prepared = window.filter_map(|seq| {
-            let provable = knowledge.provable_entries(forger, seq, view);
+        let latest = Term(view.0.saturating_sub(1));
+        let reports = window.filter_map(|seq| {
+            let known = self.knowledge.proposals(seq, view);
             let forge = |chance: &mut Pcg32| {
-                let is_next = seq == stable.seq.next();
-                (is_next || !provable.is_empty())
-                    .then(|| (Term(view.0.saturating_sub(1)), self.digest(chance)))
+                let digests = [self.digest_at(seq, chance), *forged_requests().digest()];
+                (seq == stable.seq.next() || !known.is_empty()).then(|| (latest, pick(chance, &digests)))
             };
-            Some(knowledge.prepared(forger, seq, choose(certificates, &provable, forge, chance)?))
+            let prepared =
+                choose(certificates, &known, forge, chance).map(|(view, digest)| Proposal { view, digest });
+            // Support for every digest in the highest view lets a plan take as many as its rules allow.
+            let supported =
+                known.iter().filter(|_| self.tactics.pre_prepares_all).take(self.forger.nodes - 1);
+            let pre_prepared =
+                Vec::from_iter(supported.map(|&(_, digest)| Proposal { view: latest, digest }));
+            (prepared.is_some() || !pre_prepared.is_empty()).then_some(Report { seq, prepared, pre_prepared })
         });
-        let prepared = prepared.collect();
-        Arc::new(forger.vote(view, stable, prepared))
+        let reports = reports.collect();
+        Arc::new(self.forger.vote(view, stable, reports))
     }
 
-    /// A vote with any valid evidence.
+    /// A vote with a valid checkpoint and any reports.
     pub(super) fn any_vote(&self, view: Term, chance: &mut Pcg32) -> Arc<ViewChange> {
-        let valid = [Evidence::Omitted, Evidence::Newest, Evidence::Newest, Evidence::Any];
-        self.vote(view, pick(chance, &valid), pick(chance, &valid), chance)
+        use Evidence::{Any, Forged, Newest, Omitted};
+
+        self.vote(
+            view,
+            pick(chance, &[Omitted, Newest, Newest, Any]),
+            pick(chance, &[Omitted, Newest, Any, Forged]),
+            chance,
+        )
     }
 
     pub(super) fn stable(&self, evidence: Evidence, chance: &mut Pcg32) -> StableCheckpoint {
@@ -54,39 +64,32 @@ impl Adversary {
         chosen.map(|checkpoint| self.knowledge.stable(&self.forger, checkpoint)).unwrap_or_default()
     }
 
-    /// A new-view message from a vote of the adversary and any 2f others, followed by these votes. Empty if fewer are known.
+    /// A new-view message from a vote of the adversary and 2f or more others, followed by these votes. Empty if fewer are known. The
+    /// votes may leave an entry undecided.
     pub(super) fn new_view(&self, view: Term, chance: &mut Pcg32) -> Vec<Message> {
-        let mut votes = self.knowledge.votes_of_others(&self.forger, view);
-        // Another Byzantine replica may report any sequence number, and a plan has a proposal for each one before it. A vote that is
-        // just beyond its window stays: backups must refuse it.
-        votes.retain(|vote| {
-            vote.prepared.iter().all(|it| it.seq.0.saturating_sub(vote.stable.seq.0) <= 4 * self.window())
-        });
+        let (mut votes, needed) =
+            (self.knowledge.votes_of_others(&self.forger, view), self.forger.quorum().prepares());
+        if votes.len() < needed {
+            return Vec::new();
+        }
         votes.shuffle(chance);
-        votes.truncate(self.forger.quorum().certificate() - 1);
+        votes.truncate(pick(chance, &[needed, needed, votes.len()]));
         votes.push(self.any_vote(view, chance));
         votes.sort_unstable_by_key(|vote| vote.voter);
-        let Some(plan) = plan(&votes, self.forger.quorum().certificate()) else { return Vec::new() };
         let mut named: Vec<_> = votes.iter().map(|vote| (vote.voter, vote.digest())).collect();
-        let (next, mut proposals) = (plan.last().next(), plan.proposals);
         if chance.random_ratio(self.tactics.false_new_view_percent, 100) {
-            let null = *Requests::null().digest();
-            match chance.random_range(0..6) {
-                0 => drop(proposals.pop()),
-                1 => proposals.push((next, self.digest(chance))),
-                2 => proposals.iter_mut().for_each(|(_, digest)| *digest = null),
-                3 => drop(named.pop()),
-                4 => named = vec![named[0]; named.len()],
+            match chance.random_range(0..3) {
+                0 => drop(named.pop()),
+                1 => named = vec![named[0]; named.len()],
                 _ => named[0].1 = any_digest(chance),
             }
         }
-        let new_view =
-            Message::NewView(Arc::new(NewView::signed(view, named, &proposals, |it| self.forger.sign(it))));
+        let new_view = Message::NewView(Arc::new(NewView::signed(view, named, |it| self.forger.sign(it))));
         std::iter::once(new_view).chain(votes.into_iter().map(Message::ViewChange)).collect()
     }
 }
 
-/// One of the `provable` checkpoints or certificates, which are in order of age, or the result of `forge`.
+/// One of the `provable` checkpoints or known proposals, which are in order of age, or the result of `forge`.
 fn choose<T: Copy>(
     evidence: Evidence,
     provable: &[(T, Digest)],

@@ -1,6 +1,5 @@
-//! B5: a view begins with exactly the proposals that its 2f + 1 votes require. They are computed here again. A replica signs
-//! nothing against them. B6: the proposals contain all entries that were committed in earlier views. A vote reports all entries that
-//! are prepared at its sender.
+//! B5: a view begins with proposals that its votes allow. The rules are checked here again. A replica prepares nothing against them. B6: the
+//! proposals contain all entries that were committed in earlier views. A vote reports all entries that are prepared at its sender.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -10,13 +9,12 @@ use qlab_engine::laws::{ObservedBurst, Verdict, Violation, broken};
 use qlab_kernel::{Index, Lsn, NodeSet, Term};
 use qlab_keys::Digest;
 
-use super::b3_certificates::prove;
 use super::ledger::{Certificate, Ledger};
-use crate::Pbft;
-use crate::message::{Message, NewView, StableCheckpoint, ViewChange, checkpoint_statement};
+use crate::message::{Message, Proposal, Report, StableCheckpoint, ViewChange, checkpoint_statement};
+use crate::{Begun, Pbft};
 
-const PROPOSALS: &str = "B5 a new view contains exactly the proposals that its votes require";
-const FOLLOWED: &str = "B5 a replica signs nothing against the new view that it entered";
+const PROPOSALS: &str = "B5 a new view contains only proposals that its votes allow";
+const FOLLOWED: &str = "B5 a replica prepares nothing against the new view that it entered";
 const COMMITTED: &str = "B6 a new view contains all entries committed in earlier views";
 const COMPLETE: &str = "B6 a view-change vote reports all prepared entries of its sender";
 
@@ -40,8 +38,8 @@ struct Entered {
     statement: Digest,
     /// The first record of it.
     lsn: Lsn,
-    /// Whether the process has sent a signature in this view.
-    has_signed: bool,
+    /// Whether the process has sent a pre-prepare or prepare in this view.
+    has_prepared: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -56,9 +54,9 @@ impl NewViews {
         Self { log_window, ..Self::default() }
     }
 
-    /// A process starts with the records up to `last`. A view whose record is lost binds it only if it has sent a signature in it.
+    /// A process starts with the records up to `last`. A view whose record is lost binds it only if it has sent a pre-prepare or prepare in it.
     pub(crate) fn started(&mut self, process: usize, last: Lsn) {
-        self.entered.retain(|(other, _), it| *other != process || it.lsn <= last || it.has_signed);
+        self.entered.retain(|(other, _), it| *other != process || it.lsn <= last || it.has_prepared);
     }
 
     /// Checks the beginning of a view that a replica enters with the record `lsn`.
@@ -69,16 +67,19 @@ impl NewViews {
         lsn: Lsn,
         ledger: &Ledger,
     ) -> Verdict {
-        let Some((new_view, votes)) = burst.core.begun().filter(|(new_view, _)| new_view.view == view) else {
+        let Some(begun) = burst.core.begun().filter(|begun| begun.new_view.view == view) else {
             return Ok(());
         };
-        let statement = new_view.statement();
+        let statement = begun.new_view.statement();
         if !self.checked.contains_key(&statement) {
-            let started = self.check_proposals(burst, new_view, votes, ledger)?;
+            let started = self.check_proposals(begun, ledger).map_err(|why| Violation {
+                law: PROPOSALS,
+                what: format!("{} enters view {view}: {why}", burst.node),
+            })?;
             self.checked.insert(statement, started);
             self.unsent.insert(statement);
         }
-        self.entered.entry((burst.process, view)).or_insert(Entered { statement, lsn, has_signed: false });
+        self.entered.entry((burst.process, view)).or_insert(Entered { statement, lsn, has_prepared: false });
         if burst.node == ledger.primary(view) { Ok(()) } else { self.start(&statement, ledger) }
     }
 
@@ -86,20 +87,20 @@ impl NewViews {
     pub(crate) fn check_message(&mut self, process: usize, message: &Message, ledger: &Ledger) -> Verdict {
         match message {
             Message::NewView(new_view) => self.start(&new_view.statement(), ledger),
-            Message::PrePrepare(it) => self.check_signed(process, it.view, it.seq, it.requests.digest()),
-            Message::Prepare { view, seq, digest, .. } => self.check_signed(process, *view, *seq, digest),
+            Message::PrePrepare(it) => self.check_prepared(process, it.view, it.seq, it.requests.digest()),
+            Message::Prepare { view, seq, digest, .. } => self.check_prepared(process, *view, *seq, digest),
             _ => Ok(()),
         }
     }
 
-    /// A process has signed a digest. The entry must come after the new view's checkpoint, and agree with its proposals.
-    fn check_signed(&mut self, process: usize, view: Term, seq: Index, digest: &Digest) -> Verdict {
+    /// A process has sent a pre-prepare or prepare. The entry must come after the new view's checkpoint, and agree with its proposals.
+    fn check_prepared(&mut self, process: usize, view: Term, seq: Index, digest: &Digest) -> Verdict {
         let Some(entered) = self.entered.get_mut(&(process, view)) else { return Ok(()) };
-        entered.has_signed = true;
+        entered.has_prepared = true;
         let StartedView { stable, proposals, .. } = &self.checked[&entered.statement];
         if seq <= *stable || proposals.get(&seq).is_some_and(|proposed| proposed != digest) {
             let what = format!(
-                "process {process} signs {digest:?} at {seq}, but view {view} begins after {stable} with {proposals:?}"
+                "process {process} prepares {digest:?} at {seq}, but view {view} begins after {stable} with {proposals:?}"
             );
             return broken(FOLLOWED, what);
         }
@@ -117,28 +118,6 @@ impl NewViews {
         Ok(())
     }
 
-    /// Checks that a new view begins with the proposals that its votes require.
-    fn check_proposals(
-        &self,
-        burst: &ObservedBurst<'_, Pbft>,
-        new_view: &NewView,
-        votes: &[Arc<ViewChange>],
-        ledger: &Ledger,
-    ) -> Result<StartedView, Violation> {
-        let view = new_view.view;
-        let violation = |what| Violation { law: PROPOSALS, what };
-        let (stable, required) = self
-            .required(new_view, votes, ledger)
-            .map_err(|why| violation(format!("{} enters view {view}: {why}", burst.node)))?;
-        let proposals: BTreeMap<Index, Digest> =
-            new_view.proposals.iter().map(|it| (it.seq, it.digest)).collect();
-        if proposals != required || proposals.len() != new_view.proposals.len() {
-            let what = format!("view {view} begins with {proposals:?}, but its votes require {required:?}");
-            return Err(violation(what));
-        }
-        Ok(StartedView { view, stable, proposals })
-    }
-
     /// An entry has become committed. No later view may have begun without it.
     pub(crate) fn check_committed(&self, certificate: &Certificate) -> Verdict {
         self.started.iter().try_for_each(|started| check_contains(started, certificate))
@@ -146,7 +125,7 @@ impl NewViews {
 
     /// Checks that a replica's vote reports everything prepared.
     pub(crate) fn check_own_vote(&self, process: usize, vote: &ViewChange, ledger: &Ledger) -> Verdict {
-        let reported: BTreeMap<Index, Term> = vote.prepared.iter().map(|it| (it.seq, it.view)).collect();
+        let reported: BTreeMap<Index, Term> = vote.prepared().map(|(seq, it)| (seq, it.view)).collect();
         for (seq, (view, _)) in ledger.prepared_after(process, vote.stable.seq) {
             if reported.get(seq).is_none_or(|reported| reported < view) {
                 let what =
@@ -157,13 +136,9 @@ impl NewViews {
         Ok(())
     }
 
-    /// The paper's *min-s* and *O*, computed from votes that are verified one by one. The error names the defect of a vote.
-    fn required(
-        &self,
-        new_view: &NewView,
-        votes: &[Arc<ViewChange>],
-        ledger: &Ledger,
-    ) -> Result<(Index, BTreeMap<Index, Digest>), String> {
+    /// Verifies the votes one by one, and the plan against them. The error names the defect.
+    fn check_proposals(&self, begun: &Begun, ledger: &Ledger) -> Result<StartedView, String> {
+        let Begun { new_view, votes, plan } = begun;
         let view = new_view.view;
         let primary = ledger.primary(view);
         if !ledger.is_signed(primary, &new_view.statement(), new_view.signature) {
@@ -174,37 +149,51 @@ impl NewViews {
             return Err(format!("there are {} votes of {} replicas", votes.len(), voters.len()));
         }
         votes.iter().try_for_each(|vote| self.is_valid(vote, view, ledger))?;
-        let latest = votes.iter().map(|vote| vote.stable.seq).max().unwrap_or_default();
-        let reports = votes.iter().flat_map(|vote| &vote.prepared);
-        let last = reports.map(|report| report.seq).max().unwrap_or_default();
-        let open = (latest.0 + 1..=last.0).map(Index);
-        Ok((latest, open.map(|seq| (seq, require(seq, votes))).collect()))
+        let stable = votes.iter().map(|vote| vote.stable.seq).max().unwrap_or_default();
+        if plan.stable.seq != stable {
+            return Err(format!("it begins after {}, not after {stable}", plan.stable.seq));
+        }
+        let proposals: BTreeMap<Index, Digest> =
+            (stable.0 + 1..).map(Index).zip(plan.digests.clone()).collect();
+        let last = votes.iter().flat_map(|vote| &vote.reports).map(|it| it.seq).fold(plan.last(), Index::max);
+        for seq in (stable.0 + 1..=last.0).map(Index) {
+            if !allows(votes, seq, proposals.get(&seq), ledger) {
+                return Err(format!("its votes do not allow {:?} at {seq}", proposals.get(&seq)));
+            }
+        }
+        Ok(StartedView { view, stable, proposals })
     }
 
     fn is_valid(&self, vote: &ViewChange, view: Term, ledger: &Ledger) -> Result<(), String> {
-        let ViewChange { voter, stable, prepared, .. } = vote;
+        let ViewChange { voter, stable, reports, .. } = vote;
         if vote.view != view || !ledger.is_signed(*voter, &vote.digest(), vote.signature) {
             return Err(format!("the vote of {voter} has a wrong view or signature"));
         }
         prove_stable(stable, ledger)?;
         let last = stable.seq.0 + self.log_window as u64;
-        for it in prepared {
-            prove(it, ledger)?;
-            if it.view >= view || it.seq <= stable.seq || it.seq.0 > last {
-                return Err(format!(
-                    "the vote of {voter} reports {} as prepared in view {}, which is out of range",
-                    it.seq, it.view
-                ));
-            }
+        match reports.iter().find(|report| report.seq <= stable.seq || report.seq.0 > last) {
+            Some(report) => Err(format!("the vote of {voter} reports {}, which is out of range", report.seq)),
+            None => Ok(()),
         }
-        Ok(())
     }
 }
 
-/// What the votes require for an entry: the digest that is prepared in the highest view, or a null request.
-fn require(seq: Index, votes: &[Arc<ViewChange>]) -> Digest {
-    let reports = votes.iter().flat_map(|vote| &vote.prepared).filter(|report| report.seq == seq);
-    reports.max_by_key(|report| report.view).map_or(*Requests::null().digest(), |report| report.digest)
+/// Whether votes allow a digest for an entry, or that it stays free: rules A and B, tried for every view.
+fn allows(votes: &[Arc<ViewChange>], seq: Index, digest: Option<&Digest>, ledger: &Ledger) -> bool {
+    let reports: Vec<&Report> = votes.iter().filter_map(|vote| vote.report(seq)).collect();
+    let prepared: Vec<Proposal> = reports.iter().filter_map(|report| report.prepared).collect();
+    let may_oppose = votes.len() - ledger.certificate_size();
+    if prepared.len() <= may_oppose && digest.is_none_or(|digest| digest == Requests::null().digest()) {
+        return true;
+    }
+    let Some(&digest) = digest else { return false };
+    let all = |report: &Report| Vec::from_iter(report.pre_prepared.iter().copied().chain(report.prepared));
+    reports.iter().flat_map(|report| all(report)).any(|Proposal { view, .. }| {
+        let opposing = prepared.iter().filter(|it| it.view >= view && it.digest != digest);
+        let supports =
+            |report: &&&Report| all(report).iter().any(|it| it.view >= view && it.digest == digest);
+        opposing.count() <= may_oppose && reports.iter().filter(supports).count() > ledger.faulty()
+    })
 }
 
 fn check_contains(started: &StartedView, certificate: &Certificate) -> Verdict {

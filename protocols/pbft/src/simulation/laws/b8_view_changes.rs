@@ -45,9 +45,8 @@ impl ViewChanges {
             Record::Accepted(PrePrepare { seq, .. }) if *changing => {
                 return broken(CHANGING, format!("process {process} accepts {seq} during a view change"));
             }
-            Record::Prepared(prepared) if *changing => {
-                let what = format!("process {process} prepares {} during a view change", prepared.seq);
-                return broken(CHANGING, what);
+            Record::Prepared { seq, .. } if *changing => {
+                return broken(CHANGING, format!("process {process} prepares {seq} during a view change"));
             }
             _ => {}
         }

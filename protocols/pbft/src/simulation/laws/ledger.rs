@@ -92,6 +92,10 @@ impl Ledger {
         NodeId((view.0 % self.disks.nodes() as u64) as u16)
     }
 
+    pub(crate) fn byzantine(&self) -> NodeSet {
+        NodeSet::first(self.disks.nodes()).difference(self.correct)
+    }
+
     /// The durable state on a disk.
     pub(crate) fn disk(&self, process: usize) -> &Disk {
         &self.disks.disk(process).durable
@@ -116,16 +120,12 @@ impl Ledger {
     pub(crate) fn write(&mut self, process: usize, lsn: Lsn, record: &Record) {
         let note = match record {
             Record::Entered { view } => Note::Entered(*view),
-            Record::Prepared(it) => {
-                Note::Prepared(Certificate { seq: it.seq, view: it.view, digest: it.digest })
+            Record::Prepared { seq, proposal } => {
+                Note::Prepared(Certificate { seq: *seq, view: proposal.view, digest: proposal.digest })
             }
             Record::Stable(stable) => Note::Stable(stable.seq),
             Record::Executed { seq, .. } => Note::Executed(*seq),
-            Record::Voted(_)
-            | Record::Accepted(_)
-            | Record::Body { .. }
-            | Record::Planned { .. }
-            | Record::Image { .. } => return,
+            _ => return,
         };
         self.disks.write(process, lsn, note);
     }
@@ -160,7 +160,7 @@ impl Ledger {
 
     /// **Committed**: 2f + 1 replicas hold the certificate of one view durably (OSDI '99 §4.2). Byzantine replicas count as holders.
     fn count(&mut self, process: usize, certificate: Certificate) -> bool {
-        let byzantine = self.disks.nodes() - self.correct.len();
+        let byzantine = self.byzantine().len();
         let (node, needed) = (self.disks.node(process), self.certificate_size());
         let holders =
             self.holders.entry((certificate.seq, certificate.view, certificate.digest)).or_default();
