@@ -1,7 +1,7 @@
 //! Byzantine fault-tolerant replicas over QUIC: an answer counts once f + 1 replicas gave it.
 //!
 //! A connection of this target is a bundle: one QUIC connection to each replica. Where replicas answer reads without ordering
-//! them, a read goes to all of them, without a proof. Any other request goes to the primary that the replicas named last,
+//! them, a read goes to its readers, without a proof. Any other request goes to the primary that the replicas named last,
 //! followed by a proof of the client's identity. If no answer comes, the driver sends a probe, to all replicas; then the
 //! backups watch the primary (Castro and Liskov, OSDI '99, §4.1). New commands still go to the primary alone: backups would
 //! relay them, which multiplies the work of a cluster that is only slow.
@@ -12,7 +12,8 @@
 //!
 //! Replicas that lead in turn name no primary. Every request then goes to all of them, and a change of the leader sends nothing again.
 //!
-//! On request, a busy target takes answers from only f + 1 replicas: see `qlab_parts::votes::responders`. All bundles share that choice.
+//! On request, a busy target takes answers from only f + 1 replicas, and has only 2f + 1 readers: see `qlab_parts::votes::responders`. All
+//! bundles share these choices.
 //!
 //! With several groups, a bundle belongs to one of them, and all this holds for each group by itself.
 
@@ -76,6 +77,10 @@ struct Group<P> {
     votes: Votes,
     /// `None` if all replicas always answer.
     responders: Option<Responders>,
+    /// `None` if unordered reads always go to all replicas.
+    readers: Option<Responders>,
+    /// The readers at the last look.
+    chosen_readers: Option<NodeSet>,
     /// The replicas that were last told to withhold their answers.
     withholding: NodeSet,
     /// Index of the primary that was named last.
@@ -148,6 +153,8 @@ impl<P: Prove> Voting<P> {
             prover,
             votes,
             responders: None,
+            readers: None,
+            chosen_readers: None,
             withholding: NodeSet::EMPTY,
             primary: None,
             primary_link: None,
@@ -180,13 +187,22 @@ impl<P: Prove> Voting<P> {
         self.links.connections.keep_alive();
     }
 
-    /// Lets all but f + 1 replicas withhold their answers under load.
+    /// Lets all but f + 1 replicas withhold their answers under load, and asks only 2f + 1 for unordered reads.
     pub fn choose_responders(&mut self) {
-        self.by_group.iter_mut().for_each(|group| _ = group.responders.get_or_insert_default());
+        for group in &mut self.by_group {
+            (group.responders, group.readers) =
+                (Some(Responders::default()), Some(Responders::of_unordered_reads()));
+        }
     }
 
-    /// Changes the responders, and tells the replicas that this concerns.
-    fn update_responders(&mut self, group: usize, change: impl FnOnce(&mut Responders)) {
+    /// Changes the readers and the responders, and tells the replicas that this concerns.
+    fn update_responders(&mut self, group: usize, change: impl Fn(&mut Responders)) {
+        let Group { readers, chosen_readers, .. } = &mut self.by_group[group];
+        readers.iter_mut().for_each(&change);
+        let chosen = readers.as_ref().and_then(Responders::chosen);
+        if std::mem::replace(chosen_readers, chosen).is_some() && chosen.is_none() {
+            self.give_up_unordered(group);
+        }
         let Group { responders: Some(responders), withholding, .. } = &mut self.by_group[group] else {
             return;
         };
@@ -202,6 +218,12 @@ impl<P: Prove> Voting<P> {
                 self.bundles_of(group).for_each(|link| self.order(link, replica.0.into(), delivery));
             }
         }
+    }
+
+    /// Makes the driver send the unordered reads of a group again, as ordered ones.
+    fn give_up_unordered(&mut self, group: usize) {
+        self.by_group[group].votes.give_up_unordered(&mut self.agreed);
+        self.output.extend(self.agreed.drain(..).map(|frame| Event::Frame { link: group, frame }));
     }
 
     fn bundles_of(&self, group: usize) -> impl Iterator<Item = usize> + use<P> {
@@ -292,7 +314,8 @@ impl<P: Prove> Voting<P> {
             responders.chosen().is_some_and(|chosen| chosen.contains(self.replicas[place]))
         };
         let group = &mut self.by_group[self.groups.of_number(link)];
-        group.responders.iter_mut().filter(has_responder).for_each(|responders| responders.recall(now));
+        let all_responders = group.responders.iter_mut().chain(&mut group.readers);
+        all_responders.filter(has_responder).for_each(|responders| responders.recall(now));
         if group.primary == Some(place) {
             group.primary_link = None;
         }
@@ -311,7 +334,7 @@ impl<P: Prove> Voting<P> {
     }
 
     fn on_frame(&mut self, now: Time, link: usize, place: usize, frame: &[u8]) {
-        let Group { votes, responders, primary, primary_link, unnamed_since, asks_all, .. } =
+        let Group { votes, responders, readers, primary, primary_link, unnamed_since, asks_all, .. } =
             &mut self.by_group[self.groups.of_number(link)];
         if *primary == Some(place) {
             *primary_link = Some(link);
@@ -319,7 +342,7 @@ impl<P: Prove> Voting<P> {
         if let Err(error) = votes.take(self.replicas[place], frame, &mut self.agreed) {
             tracing::debug!(place, %error, "a replica sent a frame that cannot be decoded");
         }
-        if let Some(responders) = responders {
+        for responders in responders.iter_mut().chain(readers) {
             responders.answered(now, self.replicas[place], votes);
         }
         *asks_all |= !self.agreed.is_empty() && unnamed_since.is_some_and(|since| since + NAMING_TIME <= now);
@@ -363,19 +386,32 @@ impl<P: Prove> Target for Voting<P> {
     }
 
     fn send(&mut self, link: usize, request: Request) {
-        let Group { prover, votes, responders, .. } = self.group(link);
-        let is_unordered = votes.asked(&request);
-        if let Some(responders) = responders {
+        let first_connection = link * self.replicas.len();
+        let Group { prover, votes, responders, readers, chosen_readers, .. } =
+            &mut self.by_group[self.groups.of_number(link)];
+        let connected = &self.bundles[link].connected;
+        let candidates = chosen_readers.unwrap_or(NodeSet::first(connected.len())).iter();
+        let unordered =
+            votes.asked_among(&request, candidates.filter(|it| connected[usize::from(it.0)]).collect());
+        if let Some(responders) = if unordered.is_some() { readers } else { responders } {
             responders.asked(Time(monotonic_ns()), &request);
         }
-        let proof = if is_unordered { Bytes::new() } else { prover.prove(&request) };
-        let receiver = self.receiver(link, &request).filter(|_| !is_unordered);
-        let bundle = link * self.replicas.len()..(link + 1) * self.replicas.len();
-        for connection in receiver.map_or(bundle, |only| only..only + 1) {
+        let proof = if unordered.is_some() { Bytes::new() } else { prover.prove(&request) };
+        let receiver = self.receiver(link, &request);
+        let mut send = |connection, suffix: &[u8]| {
             self.links.connections.send(connection, |sink| {
                 request.encode(sink);
-                sink.put(&proof);
+                sink.put(suffix);
             });
+        };
+        match (unordered, receiver) {
+            (Some(readers), _) => {
+                for reader in readers.replicas.iter() {
+                    send(first_connection + usize::from(reader.0), readers.form(reader).suffix());
+                }
+            }
+            (None, Some(only)) => send(only, &proof),
+            (None, None) => (0..self.replicas.len()).for_each(|place| send(first_connection + place, &proof)),
         }
     }
 
@@ -399,8 +435,9 @@ impl<P: Prove> Target for Voting<P> {
 
     async fn receive(&mut self, events: &mut Vec<Event>) {
         loop {
-            let deadline =
-                self.by_group.iter().filter_map(|group| group.responders.as_ref()?.deadline()).min();
+            let choices =
+                self.by_group.iter().flat_map(|group| group.responders.iter().chain(&group.readers));
+            let deadline = choices.filter_map(Responders::deadline).min();
             // The socket is read even if events wait: a driver that redirects in every turn must see answers.
             let until_ns = if self.output.is_empty() { deadline.map(|deadline| deadline.0) } else { Some(0) };
             self.links.receive(&mut self.received, until_ns).await;

@@ -131,8 +131,9 @@ impl Pbft {
         let held = self.accepted_at(seq);
         let contradicts = held.is_some_and(|held| held != *requests.digest());
         // Only the new-view message proposes the entries of the plan, and nothing is proposed up to the plan's checkpoint. A
-        // replica that lags has no accepted digest for such an entry, and must not take one from a pre-prepare.
-        let is_planned = self.planned.is_some_and(|last| seq <= last);
+        // replica that lags has no accepted digest for such an entry, and must not take one from a pre-prepare. Neither must one
+        // whose journal lacks the end of the plan.
+        let is_planned = self.planned.is_none_or(|last| seq <= last);
         mutant!("pbft: a lagging backup prepares against the plan of its view", is_planned = false);
         if from != self.quorum.primary(view) || contradicts {
             effects.event(Event::Misbehaved(from));
@@ -247,6 +248,7 @@ impl Pbft {
         slot.recorded(lsn);
         slot.prepared = Some((proposal, lsn));
         self.writing.push_back((lsn, seq));
+        self.reads.note_certificate(seq);
         mutant!(EARLY_COMMIT, { crate::mutants::commit_early(self.seat, view, seq, digest, effects) });
     }
 
@@ -265,11 +267,11 @@ impl Pbft {
     }
 
     /// Until when a commit waits for the messages of the next entry; `None` if it does not wait. It waits only if nothing depends on
-    /// it: its entry has been answered tentatively, and no later entry is known.
+    /// it: its entry has been answered tentatively, no later entry is known, and no read waits.
     pub(crate) fn commit_deadline(&self) -> Option<Time> {
         let (seq, _) =
             self.tentative.filter(|(seq, _)| self.certified == [*seq] && self.slots.last() == *seq)?;
-        Some(self.slots.get(seq)?.accepted?.at + COMMIT_DELAY)
+        (!self.reads.are_waiting()).then_some(self.slots.get(seq)?.accepted?.at + COMMIT_DELAY)
     }
 
     /// Counts this replica's own commits once their certificates are durable.

@@ -8,8 +8,10 @@ use qlab_kernel::{Effects, NodeId};
 
 use crate::{Config, Pbft};
 
-/// Signatures in the view-change votes of one sender. A vote has 2f + 2.
+/// Signatures in the view-change votes and certificates of one sender. A vote has 2f + 2.
 const SIGNATURES: Knob = Knob { usual: 1024, tiny: 16 };
+/// New-view messages of one sender. Each can make this replica hash all votes and compute their plan.
+const NEW_VIEWS: usize = 8;
 
 #[derive(Debug)]
 pub(crate) struct Budgets {
@@ -18,6 +20,7 @@ pub(crate) struct Budgets {
     pub(crate) bodies: Budget,
     pub(crate) votes: Budget,
     pub(crate) signatures: Budget,
+    pub(crate) new_views: Budget,
 }
 
 impl Budgets {
@@ -28,12 +31,15 @@ impl Budgets {
             bodies: answers(),
             votes: answers(),
             signatures: Budget::new(SIGNATURES.get()),
+            new_views: Budget::new(NEW_VIEWS),
         }
     }
 
     pub(crate) fn renew(&mut self, interval: Duration) {
-        let Self { statuses, bodies, votes, signatures } = self;
-        [statuses, bodies, votes, signatures].into_iter().for_each(|budget| budget.renew(interval));
+        let Self { statuses, bodies, votes, signatures, new_views } = self;
+        [statuses, bodies, votes, signatures, new_views]
+            .into_iter()
+            .for_each(|budget| budget.renew(interval));
     }
 }
 

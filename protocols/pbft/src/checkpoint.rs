@@ -229,12 +229,12 @@ impl Pbft {
         if stable.seq > Index::ZERO {
             effects.persist(Record::Stable(stable.clone()));
         }
-        for (view, last) in self.pre_prepared.plan_ends().filter(|(view, _)| *view < self.view) {
+        for (view, last) in self.pre_prepared.plan_ends() {
             effects.persist(Record::Planned { view, last });
         }
         match self.views.votes.get(&self.seat.me) {
             Some(vote) if !self.active => effects.persist(Record::Voted(Arc::clone(vote))),
-            _ => self.persist_view(effects),
+            _ => effects.persist(Record::Entered { view: self.view }),
         }
     }
 }

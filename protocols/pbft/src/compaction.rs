@@ -77,6 +77,7 @@ impl Pbft {
         effects.commit(Commit::Restore { index, image: snapshot.image.clone() });
         (self.executed, self.history) = (index, stable.digest);
         self.tentative = None;
+        self.reads.answer(index, effects);
         self.recent = Recent::after_image(index);
         self.next = self.next.max(index.next());
         self.backlog.forget_all();

@@ -42,8 +42,8 @@ pub struct Config {
     /// Requests that come one at a time are then answered one message delay earlier. Clients wait for 2f + 1 answers instead of
     /// f + 1, and commits travel with the messages of the next entry.
     pub tentative_execution: bool,
-    /// Whether replicas answer reads at once, without ordering them (OSDI '99 §5.1, the read-only optimisation). A client then needs
-    /// 2f + 1 equal answers from the same state. If it gets none, because of concurrent writes, it has the read ordered.
+    /// Whether replicas answer reads without ordering them (OSDI '99 §5.1, the read-only optimisation). A client then needs 2f + 1 equal
+    /// results. If a write to the same key makes them differ, it has the read ordered.
     pub unordered_reads: bool,
     /// Bytes at which an entry takes no further request, 1 to 1048576.
     pub entry_bytes: usize,
@@ -87,7 +87,7 @@ impl Config {
             batching: true,
             batch_delay: Duration::from_millis(2),
             tentative_execution: false,
-            unordered_reads: false,
+            unordered_reads: true,
             entry_bytes: 256 << 10,
             entry_requests: REQUESTS_MAX,
             window_entries: 8,

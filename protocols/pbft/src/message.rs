@@ -12,6 +12,8 @@ use qlab_kernel::{Index, Lane, NodeId, Term, wire};
 use qlab_keys::{Digest, Hasher, Signature, Statement};
 use qlab_parts::snapshot::Chunk;
 
+use crate::record::SignedCertificate;
+
 pub(crate) use signed::claim;
 pub use signed::{NewView, Proposal, Report, StableCheckpoint, ViewChange};
 
@@ -145,6 +147,8 @@ pub enum Message {
         /// Digest of the request together with its proof.
         request: Digest,
     },
+    /// Answers [`Message::FetchBody`] too, if the journal of an earlier version has this proof for the entry.
+    Certificate(SignedCertificate),
 }
 
 /// The statement that a replica signs when it has reached a checkpoint.
@@ -167,6 +171,7 @@ impl Message {
             }
             Self::FetchState { seq, .. } | Self::StateHashes { seq, .. } => seq_is(*seq),
             Self::Executed { first, .. } => seq_is(*first),
+            Self::Certificate(certificate) => seq_is(certificate.seq),
             Self::Stable(stable) => seq_is(stable.seq),
             Self::ViewChange(vote) => view_is(vote.view) && vote.stable.seq.0 <= NUMBERS_MAX,
             Self::NewView(new_view) => view_is(new_view.view),
@@ -218,4 +223,5 @@ wire!(enum Message {
     15 => Vouch { request },
     16 => Executed { first, digests: List<ENTRIES_MAX> },
     17 => StateHashes { seq, offset, digests: List<ENTRIES_MAX> },
+    18 => Certificate(certificate),
 });

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use qlab_bft::request::Requests;
-use qlab_kernel::{Effects, Event, Index, Lsn, NodeId, Term, Time, mutant};
+use qlab_kernel::{Effects, Event, Index, NodeId, Term, Time};
 use qlab_keys::Digest;
 
 use crate::Pbft;
-use crate::message::{Message, NewView, PrePrepare, Proposal, ViewChange, claim};
+use crate::message::{Message, NewView, PrePrepare, ViewChange, claim};
 use crate::plan::{Plan, plan};
 use crate::record::Record;
 use crate::slots::Accepted;
@@ -49,17 +49,18 @@ impl Pbft {
         new_view: Arc<NewView>,
         effects: &mut Effects<Self>,
     ) {
-        // No fault: replicas forward the message to peers that are behind.
-        if !self.is_ahead(new_view.view) {
+        // No fault: replicas forward the message to peers that are behind, and do so again.
+        if !self.is_ahead(new_view.view) || !self.budgets.new_views.has_room(from) {
             return;
         }
+        self.budgets.new_views.charge(from, 1);
         let signed = (self.quorum.primary(new_view.view), new_view.signature);
         if !self.quorum.are_distinct(new_view.votes.iter().map(|(voter, _)| *voter))
             || !self.authenticator.are_valid(&[claim(signed, new_view.statement())])
         {
             return effects.event(Event::Misbehaved(from));
         }
-        self.views.pending.insert(from, new_view);
+        self.views.add_pending(from, new_view);
         self.views.forget_pending_below(self.view);
         self.retry_new_view(now, effects);
         if let Some(new_view) = self.views.pending.get(&from) {
@@ -72,11 +73,11 @@ impl Pbft {
     pub(crate) fn retry_new_view(&mut self, now: Time, effects: &mut Effects<Self>) {
         for from in self.seat.peers().iter() {
             let Some(new_view) = self.views.pending.get(&from).cloned() else { continue };
-            let held = |(voter, digest): &(NodeId, Digest)| self.views.find(*voter, digest);
+            let held = |name| self.views.named.get(name).cloned();
             let Some(votes) = new_view.votes.iter().map(held).collect::<Option<Vec<_>>>() else { continue };
             self.views.pending.remove(&from);
             let are_for_view = votes.iter().all(|vote| vote.view == new_view.view);
-            match plan(&votes, self.quorum).filter(|_| are_for_view) {
+            match are_for_view.then(|| plan(&votes, self.quorum)).flatten() {
                 Some(plan) => self.enter(now, Begun { new_view, votes, plan }, effects),
                 None => effects.event(Event::Misbehaved(from)),
             }
@@ -87,9 +88,10 @@ impl Pbft {
         let (view, plan) = (begun.new_view.view, &begun.plan);
         (self.view, self.active, self.resigns) = (view, true, false);
         self.planned = Some(plan.last());
-        self.pre_prepared.add_plan_end(view, plan.last());
-        self.gate = self.persist_view(effects);
-        self.pre_prepare_plan(plan, effects);
+        // The whole plan counts as pre-prepared: the new-view message is the primary's pre-prepare even for entries beyond its window.
+        let (after, digests) = (plan.stable.seq, plan.digests.clone());
+        self.gate = effects.persist(Record::Began { view, after, digests });
+        self.pre_prepared.add_plan(view, after, &plan.digests, self.gate);
         self.silent_until = Index::ZERO;
         self.view_timer.enter(now);
         self.slots.leave_view();
@@ -103,28 +105,6 @@ impl Pbft {
         effects.event(Event::ViewEntered(view));
         self.hand_over_backlog(now, effects);
         self.replay_ahead(now, effects);
-    }
-
-    /// Persists that the current view has begun, and where its plan ends.
-    pub(crate) fn persist_view(&self, effects: &mut Effects<Self>) -> Lsn {
-        let view = self.view;
-        if let Some(last) = self.planned.filter(|_| view > Term::ZERO) {
-            effects.persist(Record::Planned { view, last });
-        }
-        effects.persist(Record::Entered { view })
-    }
-
-    /// The whole plan counts as pre-prepared, because the new-view message is the primary's pre-prepare even for entries beyond its window.
-    fn pre_prepare_plan(&mut self, plan: &Plan, effects: &mut Effects<Self>) {
-        mutant!(UNREPORTED_PLAN, { return });
-        if plan.digests.is_empty() {
-            return;
-        }
-        let (view, first) = (self.view, plan.stable.seq.next());
-        self.gate = effects.persist(Record::PrePrepared { view, first, digests: plan.digests.clone() });
-        for (seq, &digest) in (first.0..).zip(&plan.digests) {
-            self.pre_prepared.add(Index(seq), Proposal { view, digest }, self.gate);
-        }
     }
 
     /// The plan of the current view; `None` in the first view and after a restart.

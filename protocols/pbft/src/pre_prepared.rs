@@ -15,7 +15,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use qlab_kernel::{Index, Lsn, Term};
+use qlab_kernel::{Index, Lsn, Term, mutant};
+use qlab_keys::Digest;
 
 use crate::Pbft;
 use crate::message::{Proposal, Report};
@@ -54,6 +55,15 @@ impl PrePrepared {
 
     fn at(&self, seq: Index) -> &[Proposal] {
         self.entries.get(&seq).map_or(&[], |digests| &digests.proposals)
+    }
+
+    /// This replica has entered a view with these digests for the entries after `after`.
+    pub(crate) fn add_plan(&mut self, view: Term, after: Index, digests: &[Digest], lsn: Lsn) {
+        self.add_plan_end(view, Index(after.0 + digests.len() as u64));
+        for (seq, &digest) in (after.0 + 1..).zip(digests) {
+            mutant!(UNREPORTED_PLAN, { break });
+            self.add(Index(seq), Proposal { view, digest }, lsn);
+        }
     }
 
     /// Notes that this replica has entered a view whose plan ends with `last`.

@@ -36,7 +36,7 @@ pub enum Record {
     },
     /// This replica has voted for a view, and sends nothing in earlier views any more.
     Voted(Arc<ViewChange>),
-    /// A view has begun at this replica.
+    /// This replica is in a view. It stands for the first view, and for a [`Record::Began`] that the journal releases.
     Entered {
         /// The view.
         view: Term,
@@ -57,20 +57,21 @@ pub enum Record {
     },
     /// A checkpoint that this replica has reached is stable. Votes and certificates for entries up to it no longer count.
     Stable(StableCheckpoint),
-    /// The new-view message of a view decides all entries up to `last`. Precedes [`Record::Entered`] in every view but the first.
+    /// The new-view message of a view decides all entries up to `last`. Precedes [`Record::Entered`] in every view but the first, for this
+    /// view and for the earlier ones that have left more entries free.
     Planned {
         /// The view.
         view: Term,
         /// The paper's *max-s*.
         last: Index,
     },
-    /// The digests of a view's plan, which this replica has thus pre-prepared. Follows [`Record::Entered`].
-    PrePrepared {
+    /// A view has begun with this plan, whose digests this replica has thus pre-prepared.
+    Began {
         /// The view.
         view: Term,
-        /// The entry of the first digest.
-        first: Index,
-        /// The digests of consecutive entries.
+        /// The paper's *min-s*.
+        after: Index,
+        /// The digests of the consecutive entries after it.
         digests: Vec<Digest>,
     },
     /// [`Record::Accepted`] in a journal of version 0.5.0 or earlier.
@@ -94,5 +95,5 @@ wire!(enum Record {
     9 => Accepted(pre_prepare),
     10 => Prepared { seq, proposal },
     11 => Voted(vote),
-    12 => PrePrepared { view, first, digests: List<ENTRIES_MAX> },
+    12 => Began { view, after, digests: List<ENTRIES_MAX> },
 });

@@ -73,7 +73,7 @@ impl Subject for Pbft {
             intake_bytes_max: pick(chance, &[client_bytes_max, 64 << 20]),
             batch_delay: Duration::from_millis(pick(chance, &[0, 2])),
             tentative_execution: pick(chance, &[false, true]),
-            unordered_reads: pick(chance, &[false, true]),
+            unordered_reads: pick(chance, &[false, true, true]),
         }
     }
 

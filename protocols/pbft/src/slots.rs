@@ -7,6 +7,7 @@ use qlab_kernel::{Index, Lsn, NodeId, Term, Time, mutant};
 use qlab_keys::Digest;
 
 use crate::message::Proposal;
+use crate::record::SignedCertificate;
 use crate::vouching::Doubted;
 
 /// Maximum number of bodies kept for one sequence number: that of the prepared digest, and the newest others. A restarted replica
@@ -32,6 +33,8 @@ pub(crate) struct Slot {
     commits: BTreeMap<NodeId, Digest>,
     /// The certificate of the highest view, and its record.
     pub(crate) prepared: Option<(Proposal, Lsn)>,
+    /// The last certificate with signatures, from the journal of an earlier version.
+    pub(crate) signed: Option<Box<SignedCertificate>>,
     /// The committed digest, in any view.
     pub(crate) committed: Option<Digest>,
     /// The digest that each peer has reported as committed, in any view.
@@ -96,11 +99,6 @@ impl Slots {
     /// The first journal record about any entry after `seq`.
     pub(crate) fn first_record_after(&self, seq: Index) -> Option<Lsn> {
         self.after(seq).filter_map(|(_, slot)| slot.first_lsn).min()
-    }
-
-    /// Whether there is a certificate for any entry after `seq`.
-    pub(crate) fn has_certificate_after(&self, seq: Index) -> bool {
-        self.after(seq).any(|(_, slot)| slot.prepared.is_some())
     }
 
     /// The earliest time at which an entry after `executed` was accepted in `view`. A restarted replica has forgotten these times, but

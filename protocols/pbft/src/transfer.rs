@@ -309,6 +309,10 @@ impl Pbft {
         {
             // Early: the receiver checks the requests by their digest.
             effects.send_early(from, Message::Body { seq, requests: requests.clone() });
+            if let Some(certificate) = self.slots.get(seq).and_then(|slot| slot.signed.as_deref()) {
+                // Early: the signatures in it are sufficient proof.
+                effects.send_early(from, Message::Certificate(certificate.clone()));
+            }
         }
     }
 

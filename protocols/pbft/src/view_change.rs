@@ -33,7 +33,7 @@ pub(crate) struct Views {
     /// replica could replace the message of every correct primary before its votes arrive.
     pub(crate) pending: BTreeMap<NodeId, Arc<NewView>>,
     /// Votes that the pending new-view messages name. They differ from `votes` if a replica sent conflicting or later votes.
-    named: BTreeMap<(NodeId, Digest), Arc<ViewChange>>,
+    pub(crate) named: BTreeMap<(NodeId, Digest), Arc<ViewChange>>,
     /// Requests that this replica has fetched in order to begin its view.
     pub(crate) collected: Collected,
     pub(crate) repetition: Repetition,
@@ -51,10 +51,14 @@ enum VoteFault {
 }
 
 impl Views {
-    /// The vote with this voter and digest.
-    pub(crate) fn find(&self, voter: NodeId, digest: &Digest) -> Option<Arc<ViewChange>> {
-        let newest = || self.votes.get(&voter).filter(|vote| vote.digest() == *digest);
-        self.named.get(&(voter, *digest)).or_else(newest).cloned()
+    /// Keeps a new-view message, and those of its votes that are here.
+    pub(crate) fn add_pending(&mut self, from: NodeId, new_view: Arc<NewView>) {
+        for &(voter, digest) in &new_view.votes {
+            if let Some(vote) = self.votes.get(&voter).filter(|vote| vote.digest() == digest) {
+                self.named.insert((voter, digest), Arc::clone(vote));
+            }
+        }
+        self.pending.insert(from, new_view);
     }
 
     /// Keeps a message of a view that has not begun here.

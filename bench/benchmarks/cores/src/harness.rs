@@ -229,15 +229,18 @@ impl Harness {
             let Action::Send { link, request } = action else {
                 panic!("{} redirects its client without a fault", self.system)
             };
-            let is_unordered = self.voting.as_mut().is_some_and(|(votes, _)| votes.asked(&request));
-            let proof = match &self.voting {
-                Some((_, prover)) if !is_unordered => prover.prove(&request),
-                _ => Bytes::new(),
-            };
-            let server = self.cluster.leader().unwrap_or(NodeId((link % self.members.len()) as u16));
-            let to =
-                if is_unordered || self.rotates_leader { self.members } else { NodeSet::from_iter([server]) };
-            self.cluster.request(link, to, &request, &proof);
+            if let Some(readers) = self.voting.as_mut().and_then(|(votes, _)| votes.asked(&request)) {
+                for reader in readers.replicas.iter() {
+                    let suffix = Bytes::from_static(readers.form(reader).suffix());
+                    self.cluster.request(link, NodeSet::from_iter([reader]), &request, &suffix);
+                }
+            } else {
+                let proof =
+                    self.voting.as_ref().map(|(_, prover)| prover.prove(&request)).unwrap_or_default();
+                let server = self.cluster.leader().unwrap_or(NodeId((link % self.members.len()) as u16));
+                let to = if self.rotates_leader { self.members } else { NodeSet::from_iter([server]) };
+                self.cluster.request(link, to, &request, &proof);
+            }
             self.now = self.now + REQUEST;
         }
     }

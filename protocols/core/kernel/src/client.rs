@@ -9,11 +9,14 @@
 //! answer        := kind u8, session u64, first u64, index u64, view u64, count u32, body_bytes u32, body
 //!   written (0) := (status u8, number u64)                 count times
 //!   values  (1) := (status u8, value_bytes u32, value)     count times
-//!   refused (2) := reason u8 (0 not leader, 1 busy), leader u16 (65535 unknown)
+//!   refused (2) := reason u8 (0 not leader, 1 busy, 2 conflict), leader u16 (65535 unknown)
 //!   moved   (3) := the same; session, first, index and count are 0
+//!   unordered values (4), unordered digests (5) := as values
 //! ```
 //!
 //! `view` is 0 if the commands' entry is committed. Otherwise the entry was executed tentatively in view `view - 1`.
+//!
+//! A read that is to be answered without ordering it has its [`Form`] in place of the proof.
 //!
 //! `refused` names commands that were not executed: the client sends them again with the same numbers, to the leader or later.
 //! `moved` says that this replica does not lead any more: the client sends its unanswered commands to another replica.
@@ -22,6 +25,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+use crate::knob::Knob;
 use crate::limits::{FRAME_BYTES_MAX, PROOF_BYTES_MAX};
 use crate::wire::{Reader, Sink, Wire, WireError, le_u32, le_u64};
 use crate::{Batch, Burst, Index, NodeId, Outcome, Refusal, Request, Sequence, SessionId, Term};
@@ -30,6 +34,8 @@ const WRITTEN: u8 = 0;
 const VALUES: u8 = 1;
 const REFUSED: u8 = 2;
 const MOVED: u8 = 3;
+const UNORDERED_VALUES: u8 = 4;
+const UNORDERED_DIGESTS: u8 = 5;
 /// Bytes of an answer before its body.
 pub const ANSWER_HEADER_BYTES: usize = 41;
 /// Offsets of fields in the header.
@@ -37,6 +43,42 @@ const VIEW_AT: usize = 25;
 const COUNT_AT: usize = 33;
 const OUTCOME_BYTES: usize = 9;
 const UNKNOWN_LEADER: u16 = u16::MAX;
+
+/// Longest value that is compared whole, in bytes. Hashing a shorter one would cost more than sending it.
+const SHORT_VALUE_BYTES_MAX: Knob = Knob { usual: 1024, tiny: 4 };
+
+/// How a replica answers a read that is not ordered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Form {
+    /// With its values.
+    Values,
+    /// With the [digest](long_value_digest) in place of each long value.
+    Digests,
+}
+
+impl Form {
+    /// What follows the request in its frame. Every proof is longer.
+    #[must_use]
+    pub const fn suffix(self) -> &'static [u8] {
+        match self {
+            Self::Values => &[],
+            Self::Digests => &[1],
+        }
+    }
+
+    /// The form that these bytes after a request name; `None` if they are a proof.
+    #[must_use]
+    pub fn of_suffix(suffix: &[u8]) -> Option<Self> {
+        [Self::Values, Self::Digests].into_iter().find(|form| form.suffix() == suffix)
+    }
+}
+
+/// The BLAKE3 hash by which clients compare a long value; `None` for a short one.
+#[must_use]
+#[inline]
+pub fn long_value_digest(value: &[u8]) -> Option<[u8; 32]> {
+    (value.len() > SHORT_VALUE_BYTES_MAX.get()).then(|| blake3::hash(value).into())
+}
 
 impl Wire for Request {
     fn encode(&self, sink: &mut impl Sink) {
@@ -94,6 +136,8 @@ pub struct Answer<'a> {
     pub index: Index,
     /// The view in which the entry was executed tentatively; `None` if it is committed.
     pub tentative_in: Option<Term>,
+    /// What the values of an unordered read are; `None` for any other answer.
+    pub unordered_in: Option<Form>,
     /// The results, or the reason why there are none.
     pub body: AnswerBody<'a>,
 }
@@ -167,6 +211,11 @@ fn split_answer(bytes: &[u8]) -> Result<(Answer<'_>, &[u8]), WireError> {
         count,
         index: Index(le_u64(bytes, 17)),
         tentative_in: le_u64(bytes, VIEW_AT).checked_sub(1).map(Term),
+        unordered_in: match bytes[0] {
+            UNORDERED_VALUES => Some(Form::Values),
+            UNORDERED_DIGESTS => Some(Form::Digests),
+            _ => None,
+        },
         body: answer_body(bytes[0], count as usize, body)?,
     };
     Ok((answer, &bytes[ANSWER_HEADER_BYTES + body_bytes..]))
@@ -178,7 +227,7 @@ fn answer_body(kind: u8, count: usize, body: &[u8]) -> Result<AnswerBody<'_>, Wi
         WRITTEN if count.checked_mul(OUTCOME_BYTES) == Some(body.len()) => {
             Ok(AnswerBody::Written(Outcomes(body)))
         }
-        VALUES => {
+        VALUES | UNORDERED_VALUES | UNORDERED_DIGESTS => {
             let mut rest = body;
             for _ in 0..count {
                 rest = split_value(rest).ok_or_else(|| malformed.clone())?.2;
@@ -191,6 +240,7 @@ fn answer_body(kind: u8, count: usize, body: &[u8]) -> Result<AnswerBody<'_>, Wi
             match (kind, body[0]) {
                 (REFUSED, 0) => Ok(AnswerBody::Refused(Refusal::NotLeader(leader))),
                 (REFUSED, 1) => Ok(AnswerBody::Refused(Refusal::Busy)),
+                (REFUSED, 2) => Ok(AnswerBody::Refused(Refusal::Conflict)),
                 (MOVED, 0) => Ok(AnswerBody::Moved(leader)),
                 (_, other) => Err(WireError::Invalid { what: "refusal", value: other.into() }),
             }
@@ -258,6 +308,14 @@ impl AnswerBuilder {
         self.begin(VALUES, session, first, index);
     }
 
+    /// Marks the answer to queries just begun as one to an unordered read, with results in this form.
+    pub fn mark_unordered(&mut self, form: Form) {
+        self.bytes[self.answer_at] = match form {
+            Form::Values => UNORDERED_VALUES,
+            Form::Digests => UNORDERED_DIGESTS,
+        };
+    }
+
     /// Adds the next query's result.
     pub fn push_value(&mut self, status: u8, value: &[u8]) {
         self.bytes.put_u8(status);
@@ -277,6 +335,7 @@ impl AnswerBuilder {
         let (reason, leader) = match refusal {
             Refusal::NotLeader(leader) => (0, leader),
             Refusal::Busy => (1, None),
+            Refusal::Conflict => (2, None),
         };
         self.put_refusal(count, reason, leader);
     }

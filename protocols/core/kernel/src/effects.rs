@@ -7,6 +7,7 @@
 
 use bytes::Bytes;
 
+use crate::client::Form;
 use crate::eventual::Holding;
 use crate::path::Path;
 use crate::{Batch, Image, Index, Lsn, NodeId, Outcome, Protocol, Sequence, SessionId, Term, Ticket};
@@ -62,9 +63,9 @@ pub enum Commit {
         ticket: Ticket,
         /// The queries.
         batch: Batch,
-        /// The current view, if the queries were not ordered. Their answers name it, as those of a tentative entry do, so that a
-        /// client waits for more equal answers. `None` if one correct replica's answer is enough.
-        unordered_in: Option<Term>,
+        /// The form of the answers, if the queries were not ordered. They say so, and a client waits for more equal ones. `None` if one
+        /// correct replica's answer is enough.
+        unordered_in: Option<Form>,
     },
     /// Take a snapshot of the state, and return it as [`Input::Captured`](crate::Input::Captured).
     Capture,
@@ -84,6 +85,8 @@ pub enum Refusal {
     NotLeader(Option<NodeId>),
     /// A window is full; retry later.
     Busy,
+    /// The answers to an unordered read differ, or are missing; retry at once. A client that counts votes says this to itself.
+    Conflict,
 }
 
 /// A refused request.

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use qlab_kernel::client::Form;
 use qlab_kernel::{Batch, Chain, Image, Index, Term, Time};
 use strum::IntoEnumIterator;
 
@@ -151,7 +152,7 @@ impl Application {
     pub fn query(
         &mut self,
         batch: &Batch,
-        unordered_in: Option<Term>,
+        unordered_in: Option<Form>,
         now: Time,
         answers: &mut impl Answers,
     ) {

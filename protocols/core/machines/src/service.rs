@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use qlab_kernel::client::AnswerBuilder;
+use qlab_kernel::client::{AnswerBuilder, Form, long_value_digest};
 use qlab_kernel::knob::Knob;
 use qlab_kernel::limits::{FRAME_BYTES_MAX, SESSIONS_MAX};
 use qlab_kernel::{
@@ -121,7 +121,7 @@ impl<M: Machine> Service<M> {
 
     /// Answers queries from the current state. Queries need no open session, because it is harmless to execute one twice. For
     /// `unordered_in` see [`Commit::Query`](qlab_kernel::Commit::Query).
-    pub fn query(&self, batch: &Batch, unordered_in: Option<Term>, answers: &mut impl Answers) {
+    pub fn query(&self, batch: &Batch, unordered_in: Option<Form>, answers: &mut impl Answers) {
         let mut ahead = Lookahead::new(commands(batch));
         for burst in batch.bursts() {
             let queries = burst.commands().inspect(|_| ahead.step(&self.machine));
@@ -235,29 +235,42 @@ impl<M: Machine> Service<M> {
         &self,
         session: SessionId,
         queries: impl Iterator<Item = (Sequence, &'a [u8])>,
-        unordered_in: Option<Term>,
+        unordered_in: Option<Form>,
         answers: &mut impl Answers,
     ) {
-        let view = self.tentative.as_ref().map(|tentative| tentative.view).or(unordered_in);
-        let mut answer: Option<&mut AnswerBuilder> = None;
+        assert!(
+            unordered_in.is_none() || self.tentative.is_none(),
+            "an unordered read must see only committed entries"
+        );
+        let (mut answer, mut begun_in): (Option<&mut AnswerBuilder>, _) = (None, None);
         for (sequence, command) in queries {
             let value = self.machine.query(command);
-            let len = value.bytes.len();
+            let digest =
+                if unordered_in == Some(Form::Digests) { long_value_digest(&value.bytes) } else { None };
+            let (bytes, form) = match &digest {
+                Some(digest) => (&digest[..], Some(Form::Digests)),
+                None => (&value.bytes[..], unordered_in.and(Some(Form::Values))),
+            };
             let answer_with_room = match answer {
-                Some(begun) if begun.len() + item_bytes(len) <= SHARED_FRAME_BYTES => begun,
+                Some(begun)
+                    if begun_in == form && begun.len() + item_bytes(bytes.len()) <= SHARED_FRAME_BYTES =>
+                {
+                    begun
+                }
                 _ => {
                     let Some(fresh) =
-                        answers.room_for((session, sequence), self.chain.index, value_bytes(len))
+                        answers.room_for((session, sequence), self.chain.index, value_bytes(bytes.len()))
                     else {
                         return;
                     };
                     fresh.begin_values(session, sequence, self.chain.index);
-                    view.into_iter().for_each(|view| fresh.mark_tentative(view));
+                    self.tentative.iter().for_each(|tentative| fresh.mark_tentative(tentative.view));
+                    form.into_iter().for_each(|form| fresh.mark_unordered(form));
                     fresh
                 }
             };
-            answer_with_room.push_value(value.status, &value.bytes);
-            answer = Some(answer_with_room);
+            answer_with_room.push_value(value.status, bytes);
+            (answer, begun_in) = (Some(answer_with_room), form);
         }
     }
 

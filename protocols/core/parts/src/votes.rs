@@ -2,7 +2,7 @@
 //!
 //! In a Byzantine system of 3f + 1 replicas a client accepts a result once f + 1 different replicas returned it (Castro and
 //! Liskov, OSDI '99, §4.1): at least one of them is correct. A tentative result needs 2f + 1 replicas that executed the entry in the
-//! same view (§5.1): then the entry is committed.
+//! same view (§5.1): then the entry is committed. Reads that are not ordered have [their own rules](unordered).
 //!
 //! Results are compared command by command, because each replica may divide them into answers and frames differently.
 //!
@@ -24,6 +24,7 @@ mod frames;
 pub mod introduction;
 pub mod responders;
 mod slot;
+pub mod unordered;
 pub mod withholding;
 
 use std::collections::VecDeque;
@@ -34,7 +35,8 @@ use qlab_kernel::knob::Knob;
 
 use self::frames::Frames;
 use self::slot::{ReplicaResult, ResultBody, Slot};
-use qlab_kernel::client::{Answer, AnswerBody, Outcomes, Values, answers};
+use self::unordered::{End, Experience, Readers, Tally, Vote};
+use qlab_kernel::client::{Answer, AnswerBody, Form, Outcomes, Values, answers};
 use qlab_kernel::limits::{SESSION_WINDOW, SESSIONS_MAX};
 use qlab_kernel::wire::WireError;
 use qlab_kernel::{Burst, NodeId, NodeSet, Refusal, Request, Sequence, SessionId};
@@ -59,7 +61,8 @@ pub struct Votes {
     /// The replicas that still name a leader that has been replaced.
     outdated: NodeSet,
     unordered_reads: bool,
-    /// Whether a replica has ever given an answer that needs 2f + 1 votes.
+    experience: Experience,
+    /// Whether a replica has ever given a tentative answer.
     has_tentative: bool,
     frames: Frames,
 }
@@ -84,6 +87,7 @@ impl Votes {
             leader: None,
             outdated: NodeSet::EMPTY,
             unordered_reads: false,
+            experience: Experience::default(),
             has_tentative: false,
             frames: Frames::default(),
         }
@@ -96,15 +100,38 @@ impl Votes {
         self
     }
 
-    /// Notes that the client sends this request, for the first time or again. Answers to other requests do not count. Returns whether
-    /// all replicas should answer it without ordering it. If their answers differ, it is answered as busy, and must be sent again.
-    pub fn asked(&mut self, request: &Request) -> bool {
+    /// Notes that the client sends this request, for the first time or again. Answers to other requests do not count. Returns its readers
+    /// if it should not be ordered. If their answers differ, it is refused as a conflict, and must be sent again.
+    pub fn asked(&mut self, request: &Request) -> Option<Readers> {
+        self.asked_among(request, NodeSet::first(self.replicas))
+    }
+
+    /// The same if only these replicas can be readers.
+    pub fn asked_among(&mut self, request: &Request, replicas: NodeSet) -> Option<Readers> {
         let (Request::Write(batch) | Request::Read(batch)) = request;
-        let mut is_new = true;
+        let may_read =
+            self.unordered_reads && matches!(request, Request::Read(_)) && replicas.len() >= self.quorum();
+        let readers = if may_read { self.experience.readers(replicas, self.leader) } else { None };
+        let (mut is_new, mut given_up) = (true, None);
         for burst in batch.bursts() {
-            is_new &= self.ring(burst.session).ask(&burst);
+            is_new &= self.ring(burst.session).ask(&burst, readers.map(|it| it.replier), &mut given_up);
         }
-        self.unordered_reads && is_new && matches!(request, Request::Read(_))
+        given_up.inspect(|tally| self.experience.note_given_up(tally, self.matching - 1));
+        readers.filter(|_| is_new)
+    }
+
+    /// Ends all unordered reads as conflicts, because one of their readers may have failed. Appends the frames that say so.
+    pub fn give_up_unordered(&mut self, accepted: &mut Vec<Bytes>) {
+        for session in &self.begun {
+            let Some(ring) = self.sessions.get_mut(session) else { continue };
+            for (number, slot) in (ring.base..).zip(&mut ring.slots) {
+                if let Some(tally) = slot.unordered.take() {
+                    self.experience.note_given_up(&tally, self.matching - 1);
+                    self.frames.refuse(*session, Sequence(number), 1, Refusal::Conflict);
+                }
+            }
+        }
+        self.frames.take(accepted);
     }
 
     /// Processes a frame of replica `from`. Appends frames to `accepted` with the answers that `matching` replicas have now
@@ -136,6 +163,11 @@ impl Votes {
         self.matching
     }
 
+    /// 2f + 1.
+    const fn quorum(&self) -> usize {
+        2 * self.matching - 1
+    }
+
     /// The leader that `matching` replicas last agreed on, if any.
     #[must_use]
     pub const fn leader(&self) -> Option<NodeId> {
@@ -158,6 +190,11 @@ impl Votes {
         self.sessions.get_mut(&session)?.slot(number)?.voters()
     }
 
+    /// The replicas that have answered an unordered read; `None` if that attempt has ended.
+    fn unordered_voters(&mut self, session: SessionId, number: Sequence) -> Option<NodeSet> {
+        Some(self.sessions.get_mut(&session)?.slot(number)?.unordered.as_ref()?.answered)
+    }
+
     fn ring(&mut self, session: SessionId) -> &mut Ring {
         if !self.sessions.contains_key(&session) {
             if self.begun.len() == VOTED_SESSIONS_KNOB.get()
@@ -176,9 +213,12 @@ impl Votes {
             AnswerBody::Moved(leader) | AnswerBody::Refused(Refusal::NotLeader(leader)) => {
                 self.count_leader(from, leader);
             }
-            AnswerBody::Refused(Refusal::Busy) => self.count_busy(from, answer),
+            AnswerBody::Refused(Refusal::Busy | Refusal::Conflict) => self.count_busy(from, answer),
             AnswerBody::Written(outcomes) => self.count_outcomes(from, answer, outcomes),
-            AnswerBody::Values(values) => self.count_values(from, answer, values),
+            AnswerBody::Values(values) => match answer.unordered_in {
+                Some(form) => self.count_unordered(from, answer, form, values),
+                None => self.count_values(from, answer, values),
+            },
         }
     }
 
@@ -205,18 +245,21 @@ impl Votes {
     }
 
     fn count_busy(&mut self, from: NodeId, answer: &Answer<'_>) {
-        let Self { sessions, matching, frames, unordered_reads, .. } = self;
+        let Self { sessions, matching, frames, experience, .. } = self;
         let Some(ring) = sessions.get_mut(&answer.session) else { return };
         if answer.first == Sequence::ZERO {
             if ring.opening.as_mut().is_some_and(|opening| opening.is_busy(from, *matching)) {
-                frames.push_busy(answer.session, Sequence::ZERO, 0);
+                frames.refuse(answer.session, Sequence::ZERO, 0, Refusal::Busy);
             }
             return;
         }
         for number in ring.unsettled_numbers(answer.first, answer.count) {
             let Some(slot) = ring.slot(number) else { continue };
-            if slot.is_busy(from, *matching) || *unordered_reads && slot.is_undecided(*matching) {
-                frames.push_busy(answer.session, number, 1);
+            if let Some(tally) = &mut slot.unordered {
+                tally.count(from, None);
+                conclude(slot, (answer.session, number), *matching, experience, frames);
+            } else if slot.is_busy(from, *matching) {
+                frames.refuse(answer.session, number, 1, Refusal::Busy);
             }
         }
     }
@@ -239,14 +282,45 @@ impl Votes {
     fn count_values(&mut self, from: NodeId, answer: &Answer<'_>, values: Values<'_>) {
         let Some(ring) = self.sessions.get_mut(&answer.session) else { return };
         for (number, (status, value)) in numbers(answer).zip(values.iter()) {
-            let (index, view, body) = (answer.index, answer.tentative_in, ResultBody::Value(value));
+            let (index, view, body) = (answer.index, answer.tentative_in, ResultBody::of_value(value));
             let result = ReplicaResult { index, view, status, body };
             let Some(slot) = ring.slot(number) else { continue };
             if slot.vote(from, &result, self.matching) {
                 self.frames.push_value(answer.session, number, answer.index, status, value);
-            } else if self.unordered_reads && slot.is_undecided(self.matching) {
-                self.frames.push_busy(answer.session, number, 1);
             }
+        }
+    }
+
+    fn count_unordered(&mut self, from: NodeId, answer: &Answer<'_>, form: Form, values: Values<'_>) {
+        let Self { sessions, matching, frames, experience, .. } = self;
+        let Some(ring) = sessions.get_mut(&answer.session) else { return };
+        for (number, (status, bytes)) in numbers(answer).zip(values.iter()) {
+            let Some(slot) = ring.slot(number) else { continue };
+            let Some(tally) = &mut slot.unordered else { continue };
+            tally.count(from, Some(&Vote { index: answer.index, status, form, bytes }));
+            conclude(slot, (answer.session, number), *matching, experience, frames);
+        }
+    }
+}
+
+/// Answers an unordered read if its attempt has ended.
+fn conclude(
+    slot: &mut Slot,
+    (session, number): (SessionId, Sequence),
+    matching: usize,
+    experience: &mut Experience,
+    frames: &mut Frames,
+) {
+    let Some(end) = slot.unordered.as_ref().and_then(|tally| tally.end(matching)) else { return };
+    experience.note(matches!(end, End::Conflict));
+    match end {
+        End::Accepted { index, status, value } => {
+            frames.push_value(session, number, index, status, value);
+            slot.close();
+        }
+        End::Conflict => {
+            frames.refuse(session, number, 1, Refusal::Conflict);
+            slot.unordered = None;
         }
     }
 }
@@ -262,8 +336,9 @@ struct Ring {
 }
 
 impl Ring {
-    /// The client sends these commands. Returns whether it does so for the first time.
-    fn ask(&mut self, burst: &Burst<'_>) -> bool {
+    /// The client sends these commands. Returns whether it does so for the first time. With a `replier`, new ones are unordered reads.
+    /// Any earlier attempt of that kind ends, and the last of them is left in `given_up`.
+    fn ask(&mut self, burst: &Burst<'_>, replier: Option<NodeId>, given_up: &mut Option<Tally>) -> bool {
         if burst.opens_session() {
             return self.opening.get_or_insert_default().ask();
         }
@@ -276,7 +351,13 @@ impl Ring {
         }
         let mut is_new = true;
         for number in self.unsettled_numbers(burst.first, burst.count) {
-            is_new &= self.slot(number).is_some_and(Slot::ask);
+            let slot = self.slot(number).expect("an unsettled number has a slot");
+            if slot.ask() {
+                slot.unordered = replier.map(Tally::new);
+            } else {
+                is_new = false;
+                slot.unordered.take().into_iter().for_each(|tally| *given_up = Some(tally));
+            }
         }
         is_new
     }

@@ -10,6 +10,7 @@
 mod b11_conflicting_messages;
 mod b13_timers;
 mod b16_pre_prepares;
+mod b18_reads;
 mod b1_agreement;
 mod b2_acceptance;
 mod b3_certificates;
@@ -21,7 +22,7 @@ mod b9_clients;
 mod ledger;
 
 use qlab_engine::laws::{ClientNumber, Laws, ObservedBurst, Verdict};
-use qlab_kernel::{Lsn, NodeId};
+use qlab_kernel::{Lsn, NodeId, SessionId};
 
 use crate::message::Proposal;
 use crate::{Config, Pbft, Record};
@@ -42,6 +43,7 @@ pub struct PbftLaws {
     messages: b11_conflicting_messages::Messages,
     timers: b13_timers::Timers,
     pre_prepares: b16_pre_prepares::PrePrepares,
+    reads: b18_reads::Reads,
 }
 
 impl PbftLaws {
@@ -61,9 +63,10 @@ impl PbftLaws {
             }
             Record::Voted(vote) => {
                 self.new_views.check_own_vote(process, vote, &self.ledger)?;
+                self.pre_prepares.check_complete(process, vote, &self.ledger)?;
                 b16_pre_prepares::check_vote(vote, &self.ledger)?;
             }
-            Record::Entered { view } => self.new_views.check(burst, *view, lsn, &self.ledger)?,
+            Record::Began { view, .. } => self.new_views.check(burst, *view, lsn, &self.ledger)?,
             Record::Stable(stable) => self.watermarks.check_stable(stable, &self.ledger)?,
             _ => {}
         }
@@ -88,6 +91,7 @@ impl Laws<Pbft> for PbftLaws {
             messages: b11_conflicting_messages::Messages::default(),
             timers: b13_timers::Timers::new(config.view_timeout),
             pre_prepares: b16_pre_prepares::PrePrepares::new(config),
+            reads: b18_reads::Reads::default(),
         }
     }
 
@@ -109,13 +113,14 @@ impl Laws<Pbft> for PbftLaws {
         self.watermarks.check_state(burst, &self.ledger)?;
         self.timers.end(burst);
         self.view_changes.end(burst);
-        Ok(())
+        self.reads.check()
     }
 
     fn synced(&mut self, process: usize, durable: Lsn) -> Verdict {
         self.pre_prepares.synced(process, durable);
         for (certificate, is_committed) in self.ledger.synced(process, durable) {
             self.certificates.check_unique(process, &certificate)?;
+            self.reads.note_certificate(self.ledger.node(process), certificate.seq);
             if is_committed {
                 let source = format!("2f + 1 certificates of view {}", certificate.view);
                 self.agreement.check(certificate.seq, certificate.digest, &source)?;
@@ -143,8 +148,13 @@ impl Laws<Pbft> for PbftLaws {
         Ok(())
     }
 
+    fn queried(&mut self, session: SessionId, sequence: u64) {
+        self.reads.queried(session, sequence);
+    }
+
     fn answered(&mut self, client: ClientNumber, from: NodeId, frame: &[u8]) {
         self.clients.answered(client, from, frame);
+        self.reads.answered(from, frame, &self.ledger);
     }
 
     fn accepted(&mut self, client: ClientNumber, frame: &[u8]) -> Verdict {

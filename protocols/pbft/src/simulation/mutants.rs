@@ -31,7 +31,7 @@ pub(crate) const MUTANTS: &[Mutant<Pbft>] = &[
     mutant(OPPOSED_DIGEST, &["B5", "B6"]).within(2_000),
     mutant(UNSUPPORTED_DIGEST, &["B5", "B6"]).within(1_000),
     mutant(EARLY_NULL, &["B5", "B6"]).within(1_000),
-    mutant("pbft: a view-change message omits the prepared requests", &["B6", "B1"]).under(LEADERS_CHANGE),
+    mutant("pbft: a view-change message omits the prepared requests", &["B6", "B16"]).under(LEADERS_CHANGE),
     mutant(SKIPPED_GAPS, &["B5"]).within(1_000),
     mutant(UNREPORTED_PLAN, &["B16"]).under(LEADERS_CHANGE),
     mutant(UNRECORDED_WORD, &["B16"]).within(1_000),
@@ -78,7 +78,10 @@ pub(crate) const MUTANTS: &[Mutant<Pbft>] = &[
     mutant("votes: f + 1 tentative answers are enough", &["B9", "B15"]),
     mutant(EARLY_EXECUTION, &["B15"]),
     // Unordered reads.
-    mutant("pbft: an unordered read ignores certificates of later entries", &["G1"]).within(8_000),
+    mutant(UNAWAITED_HORIZON, &["B18"]),
+    mutant(FORGOTTEN_HORIZON, &["B18"]).under(RESTARTS).within(1_000),
+    mutant("votes: f + 1 unordered answers are enough", &["B9", "G1"]),
+    mutant("votes: unordered results match although their values differ", &["B9", "G1"]),
 ];
 
 /// Requests stay unsynced for a whole view timeout, and a stall of many minutes takes few events.
@@ -112,6 +115,9 @@ pub(crate) const RECALLED_IN_ANY_VIEW: &str =
 pub(crate) const RECALLED_UNPROVED: &str =
     "pbft: a digest is recalled without checking the proofs of its clients";
 pub(crate) const FORGOTTEN_FOR_GOOD: &str = "pbft: a pre-prepare that a crash has lost is never recalled";
+pub(crate) const UNAWAITED_HORIZON: &str = "pbft: an unordered read ignores certificates of later entries";
+pub(crate) const FORGOTTEN_HORIZON: &str =
+    "pbft: unordered reads ignore the certificates from before a restart";
 pub(crate) const BELIEVED_VOTE: &str = "pbft: a backup waits for an entry that a single vote shows";
 pub(crate) const WAITS_FOR_ALL: &str = "pbft: a backup waits for relayed requests that it has not passed on";
 pub(crate) const COUNTED_TWICE: &str = "pbft: two commits of the same replica are both counted";

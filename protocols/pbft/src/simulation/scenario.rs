@@ -38,6 +38,7 @@ impl ScenarioProtocol for Pbft {
         Message::Doubt { .. } => "doubt",
         Message::Vouch { .. } => "vouch",
         Message::Executed { .. } => "executed",
+        Message::Certificate(_) => "certificate",
     }
 
     fn configuration() -> Config {
@@ -118,7 +119,7 @@ impl ScenarioProtocol for Pbft {
                 let on_the_way = if *active { "" } else { "on the way to " };
                 format!("{kind}: {on_the_way}view {view}, checkpoint at {stable}, executed up to {executed}")
             }
-            Message::Doubt { .. } | Message::Vouch { .. } => kind.to_owned(),
+            Message::Doubt { .. } | Message::Vouch { .. } | Message::Certificate(_) => kind.to_owned(),
             Message::Executed { first, digests } => format!("{kind}: {} entries from {first}", digests.len()),
         }
     }

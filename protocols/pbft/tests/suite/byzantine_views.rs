@@ -107,22 +107,25 @@ fn a_proposal_that_was_above_the_window_binds_after_a_restart() {
 }
 
 #[test]
-fn the_end_of_the_plan_outlasts_the_release_of_its_record() {
+fn the_end_of_the_plan_is_repeated_after_a_snapshot() {
     let (mut world, _) = plan_above_the_window();
     let planned = Record::Planned { view: Term(1), last: Index(5) };
-    let first = world.members[3].journal.iter().find(|(_, record)| *record == planned).unwrap().0;
     fetch_snapshot(&mut world);
-    assert!(world.members[3].needed_from() > first, "the snapshot replaces that record");
     assert!(world.members[3].needed_records().any(|(_, record)| *record == planned));
 }
 
 #[test]
-fn a_replica_whose_journal_lacks_the_end_of_the_plan_prepares_nothing_in_that_view() {
+fn a_replica_whose_journal_lacks_the_end_of_the_plan_accepts_nothing_in_that_view() {
     let (mut world, _) = plan_above_the_window();
-    world.members[3].journal.retain(|(_, record)| !matches!(record, Record::Planned { .. }));
+    for (_, record) in &mut world.members[3].journal {
+        if let Record::Began { view, .. } = *record {
+            *record = Record::Entered { view };
+        }
+    }
     world.members[3].restart();
     fetch_snapshot(&mut world);
     assert_eq!([5, 6].map(|seq| prepares(&mut world, seq)), [false, false]);
+    assert_eq!([5, 6].map(|seq| world.core(3).accepted_at(Index(seq))), [None, None]);
 }
 
 #[test]
@@ -175,18 +178,13 @@ fn a_new_view_does_not_propose_a_digest_whose_requests_no_correct_replica_has() 
     }
 }
 
-/// Replica 2 has pre-prepared the digest, but has not stored its requests. So the vote of replica 0 could put it into a plan.
+/// Replica 2 has pre-prepared the digest, and the new primary lacks its requests. So the vote of replica 0 could put it into the plan.
 #[test]
 fn a_new_view_does_not_propose_a_supported_digest_whose_requests_are_lost() {
     let mut world = World::new(config());
     world.disconnected = [NodeId(0)].into_iter().collect();
-    let proposal = proposal(0, 1, as_received(world.write(3)));
-    let record =
-        Record::PrePrepared { view: Term(0), first: Index(1), digests: vec![*proposal.requests.digest()] };
-    let member = &mut world.members[2];
-    while member.sync() {}
-    member.journal.push((member.journal.last().unwrap().0.next(), record));
-    member.restart();
+    let (proposal, _) = propose(&mut world, 0, &[2], 0, 1);
+    lose(&mut world, |_, _, message| matches!(message, Message::Body { .. }));
     assert_progress_despite(&mut world, &proposal);
 }
 

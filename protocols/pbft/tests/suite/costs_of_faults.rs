@@ -116,6 +116,15 @@ fn invalid_votes_use_up_the_budget_of_their_sender_alone() {
 }
 
 #[test]
+fn a_peer_has_only_a_few_new_views_checked_in_an_interval() {
+    let mut world = World::new(config());
+    let new_view = world.new_view(1, 1, &[0, 1, 2].map(|voter| world.vote(voter, 1, Vec::new())));
+    (0..1_000).for_each(|_| world.receive(3, 2, new_view.clone()));
+    world.receive(3, 1, new_view);
+    assert_eq!(world.core(3).work().verified(), 8 + 1);
+}
+
+#[test]
 fn requests_for_a_snapshot_that_is_gone_get_a_limited_number_of_proofs() {
     let mut world = World::new(Config { checkpoint_entries: 1, ..config() });
     world.write_in_turn(0, clients(4));

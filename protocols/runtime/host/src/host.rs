@@ -15,7 +15,7 @@ use qlab_kernel::limits::BURST_INPUTS_MAX;
 use qlab_kernel::{Event, Index, Lane, Lsn, NodeId, NodeSet, Request, Sink, Ticket, Time, WireError};
 use qlab_os::model::{self, census};
 use qlab_parts::votes::introduction::Introduction;
-use qlab_parts::votes::withholding::{Delivery, KEPT_BYTES_MAX, Withheld};
+use qlab_parts::votes::withholding::{Delivery, KEPT_BYTES_MAX, Withheld, may_withhold};
 use qlab_transport::{Arrival, Endpoint, LinkControl, LinkId, LinkRule, Room};
 use rustc_hash::FxHashMap;
 
@@ -294,7 +294,7 @@ impl Host<'_> {
                 *answered_at.get_or_insert_with(clock::now),
                 self.every_replica_answers,
             );
-            if let Some(withheld) = self.withheld.get_mut(&client) {
+            if let Some(withheld) = self.withheld.get_mut(&client).filter(|_| may_withhold(&frame)) {
                 withheld.push(now, frame);
                 continue;
             }

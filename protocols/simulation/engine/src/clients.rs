@@ -18,6 +18,7 @@ use qlab_kernel::client::{Answer, AnswerBody};
 use qlab_kernel::ids::Generation;
 use qlab_kernel::{NodeId, Refusal, Request, Sequence, SessionId, Time};
 use qlab_parts::Votes;
+use qlab_parts::votes::unordered::Readers;
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
@@ -81,8 +82,8 @@ pub(crate) type NextSteps = Vec<(usize, NextStep)>;
 pub(crate) enum Receivers {
     One(NodeId),
     All,
-    /// All, which are to answer a read without ordering it.
-    AllUnordered,
+    /// Those that are to answer a read without ordering it.
+    Readers(Readers),
 }
 
 impl Client {
@@ -233,11 +234,11 @@ impl Client {
         pending.attempt_number = shared.attempts;
         pending.to = (!self.asks_all).then_some(self.next_replica);
         shared.retries += u64::from(pending.attempts > 1);
-        let is_unordered = self.votes.as_mut().is_some_and(|votes| votes.asked(&pending.request));
-        if is_unordered {
+        let readers = self.votes.as_mut().and_then(|votes| votes.asked(&pending.request));
+        if readers.is_some() {
             pending.to = None;
         }
-        let all = if is_unordered { Receivers::AllUnordered } else { Receivers::All };
+        let all = readers.map_or(Receivers::All, Receivers::Readers);
         NextStep::Ask {
             to: pending.to.map_or(all, Receivers::One),
             request: pending.request.clone(),
@@ -348,6 +349,7 @@ impl Client {
                     self.give_up(place, shared);
                     steps.push((place, NextStep::Pause));
                 }
+                AnswerBody::Refused(Refusal::Conflict) => steps.push((place, self.attempt(place, shared))),
                 // The timeout runs on, and the request is retried after it.
                 AnswerBody::Refused(Refusal::Busy) | AnswerBody::Moved(_) => {}
                 AnswerBody::Refused(Refusal::NotLeader(leader)) => {

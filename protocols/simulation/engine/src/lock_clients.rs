@@ -219,7 +219,7 @@ impl LockClient {
         }
         let outcome = match answer.body {
             AnswerBody::Refused(Refusal::NotLeader(leader)) => return self.redirect(leader),
-            AnswerBody::Refused(Refusal::Busy) | AnswerBody::Moved(_) => return None,
+            AnswerBody::Refused(Refusal::Busy | Refusal::Conflict) | AnswerBody::Moved(_) => return None,
             AnswerBody::Written(outcomes) => outcomes.iter().next()?,
             AnswerBody::Values(values) => {
                 let (status, value) = values.iter().next()?;

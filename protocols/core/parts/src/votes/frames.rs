@@ -2,12 +2,10 @@
 
 use bytes::Bytes;
 
-use qlab_kernel::client::AnswerBuilder;
+use qlab_kernel::client::{ANSWER_HEADER_BYTES, AnswerBuilder};
 use qlab_kernel::limits::FRAME_BYTES_MAX;
 use qlab_kernel::{Index, Outcome, Refusal, Sequence, SessionId};
 
-/// Bytes of an answer before its items. No item without its value is longer.
-const HEADER_BYTES: usize = 33;
 /// Most bytes of an item without its value.
 const ITEM_BYTES_MAX: usize = 9;
 
@@ -59,10 +57,10 @@ impl Frames {
     }
 
     /// Refuses `count` commands; 0 refuses the session's opening.
-    pub(super) fn push_busy(&mut self, session: SessionId, first: Sequence, count: u32) {
+    pub(super) fn refuse(&mut self, session: SessionId, first: Sequence, count: u32, refusal: Refusal) {
         self.make_room(0);
         self.run = None;
-        self.builder.refuse_numbers(session, first, count, Refusal::Busy);
+        self.builder.refuse_numbers(session, first, count, refusal);
     }
 
     /// Appends everything packed to `frames`.
@@ -72,7 +70,7 @@ impl Frames {
     }
 
     fn make_room(&mut self, value_bytes: usize) {
-        if self.builder.len() + HEADER_BYTES + ITEM_BYTES_MAX + value_bytes > FRAME_BYTES_MAX {
+        if self.builder.len() + ANSWER_HEADER_BYTES + ITEM_BYTES_MAX + value_bytes > FRAME_BYTES_MAX {
             self.close();
         }
     }

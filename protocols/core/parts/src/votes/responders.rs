@@ -10,6 +10,9 @@
 //!    timeout, a change of the leader, or the loss of a responder's connection. The replicas then send what they have kept.
 //! 4. It pauses before its next choice, twice as long after each one that ended by a fault or did not last.
 //!
+//! The same rules choose the 2f + 1 [readers](super::unordered) of unordered reads, with such reads as probes. The other replicas do not get
+//! them, so a recall ends those in flight as conflicts.
+//!
 //! # Why it is safe
 //!
 //! A result still needs f + 1 matching answers. To the votes, a withheld answer is one that the network has delayed or lost.
@@ -48,6 +51,8 @@ const LASTING: Duration = Duration::from_secs(1);
 /// A client's choice of responders.
 #[derive(Debug, Default)]
 pub struct Responders {
+    /// Whether they are the readers of unordered reads.
+    are_readers: bool,
     /// `None` while all replicas answer.
     choice: Option<Choice>,
     probe: Option<Probe>,
@@ -80,6 +85,12 @@ struct Probe {
 }
 
 impl Responders {
+    /// A choice of the readers of unordered reads.
+    #[must_use]
+    pub fn of_unordered_reads() -> Self {
+        Self { are_readers: true, ..Self::default() }
+    }
+
     /// The responders; `None` if all replicas should answer.
     pub fn chosen(&self) -> Option<NodeSet> {
         self.choice.as_ref().map(|choice| choice.replicas)
@@ -105,13 +116,13 @@ impl Responders {
 
     /// `votes` has taken a frame of this replica.
     pub fn answered(&mut self, now: Time, from: NodeId, votes: &mut Votes) {
-        if votes.needs_all() {
+        if !self.are_readers && votes.needs_all() {
             return self.recall(now);
         }
         let Some(mut probe) = self.probe.take() else { return };
-        let Some(voters) = votes.voters(probe.session, probe.number) else {
+        let Some(voters) = self.voters(&probe, votes) else {
             self.conclude(now, &probe, from, votes);
-            self.probe = self.latest.take().filter(|it| votes.voters(it.session, it.number).is_some());
+            self.probe = self.latest.take().filter(|it| self.voters(it, votes).is_some());
             return;
         };
         probe.voters = voters;
@@ -119,6 +130,10 @@ impl Responders {
             probe.due.get_or_insert(now + now.since(probe.sent) / 2);
         }
         self.probe = Some(probe);
+    }
+
+    fn voters(&self, &Probe { session, number, .. }: &Probe, votes: &mut Votes) -> Option<NodeSet> {
+        if self.are_readers { votes.unordered_voters(session, number) } else { votes.voters(session, number) }
     }
 
     /// When [`advance`](Self::advance) is due.
@@ -156,12 +171,10 @@ impl Responders {
             let leader = votes.leader().filter(|_| self.pause_after_lag <= PAUSE_MIN);
             let last = others.iter().find(|other| Some(*other) == leader).unwrap_or(last);
             let replicas: NodeSet = probe.voters.iter().chain([last]).collect();
+            let needed = if self.are_readers { votes.quorum() } else { votes.matching() };
             // With more voters, one of them has disagreed.
-            self.choice = (replicas.len() == votes.matching()).then_some(Choice {
-                replicas,
-                since: now,
-                lag: Duration::ZERO,
-            });
+            self.choice =
+                (replicas.len() == needed).then_some(Choice { replicas, since: now, lag: Duration::ZERO });
             self.has_chosen |= self.choice.is_some();
         }
         self.load = self.load * 3 / 4;

@@ -1,13 +1,12 @@
 //! The votes on one command.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use qlab_kernel::knob::Knob;
+use qlab_kernel::client::long_value_digest;
 use qlab_kernel::{Index, NodeId, NodeSet, Term, mutant};
 
-/// Largest value that is kept for comparison, in bytes. Of a longer value, only the BLAKE3 hash is kept.
-const VALUE_BYTES_KEPT_MAX: Knob = Knob { usual: 1024, tiny: 4 };
+use super::unordered::Tally;
+
 /// The highest rank of a vote.
 const RANK_MAX: u32 = 20;
 
@@ -27,6 +26,14 @@ pub(super) enum ResultBody<'a> {
     Number(u64),
     /// The result of a query.
     Value(&'a [u8]),
+    /// That of a query with a long value.
+    Digest([u8; 32]),
+}
+
+impl<'a> ResultBody<'a> {
+    pub(super) fn of_value(value: &'a [u8]) -> Self {
+        long_value_digest(value).map_or(Self::Value(value), Self::Digest)
+    }
 }
 
 /// The results that the replicas returned for one command.
@@ -38,19 +45,11 @@ pub(super) struct Slot {
     others: Vec<CountedResult>,
     busy: NodeSet,
     is_answered: bool,
-    attempt: Attempt,
+    is_asked: bool,
+    /// The first attempt of a read, while it waits for unordered answers.
+    pub(super) unordered: Option<Tally>,
     /// The entry of each replica's latest vote of each rank.
     ranked: BTreeMap<(NodeId, u32), Index>,
-}
-
-/// How often the client has sent the command.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Attempt {
-    #[default]
-    None,
-    First,
-    /// The second attempt, or a later one. Also if the first one has failed.
-    Later,
 }
 
 /// A result, and the replicas that returned it.
@@ -68,34 +67,24 @@ struct CountedResult {
 #[derive(Debug, PartialEq, Eq)]
 enum Body {
     Number(u64),
-    Value {
-        len: usize,
-        /// The value, or its hash if it is long.
-        value_or_hash: Box<[u8]>,
-    },
+    Value(Box<[u8]>),
+    /// That of a long value.
+    Digest([u8; 32]),
 }
 
 impl Slot {
     /// The client sends the command. Returns whether it does so for the first time. If the command was answered before, the client
     /// did not receive that answer, and voting starts again.
     pub(super) fn ask(&mut self) -> bool {
-        let is_first = self.attempt == Attempt::None;
         if self.is_answered {
-            *self = Self::default();
+            *self = Self { is_asked: true, ..Self::default() };
         }
-        self.attempt = if is_first { Attempt::First } else { Attempt::Later };
-        is_first
+        !std::mem::replace(&mut self.is_asked, true)
     }
 
-    /// Whether the first attempt has failed now, because 2f + 1 replicas have answered and do not agree. `matching` is f + 1.
-    pub(super) fn is_undecided(&mut self, matching: usize) -> bool {
-        let results = self.first.iter().chain(&self.others);
-        let answered = results.map(|counted| counted.newest_of.len()).sum::<usize>() + self.busy.len();
-        let has_failed = self.attempt == Attempt::First && answered >= 2 * matching - 1;
-        if has_failed {
-            self.attempt = Attempt::Later;
-        }
-        has_failed
+    /// A result is accepted, and no further one counts.
+    pub(super) fn close(&mut self) {
+        *self = Self { is_answered: true, is_asked: true, ..Self::default() };
     }
 
     /// Counts a replica's result. Returns true when, for the first time, enough replicas have returned the same one: `matching`
@@ -109,7 +98,7 @@ impl Slot {
         if !self.is_accepted(from, matching) {
             return false;
         }
-        *self = Self { is_answered: true, attempt: Attempt::Later, ..Self::default() };
+        self.close();
         true
     }
 
@@ -198,9 +187,8 @@ impl CountedResult {
     fn new(from: NodeId, result: &ReplicaResult<'_>) -> Self {
         let body = match result.body {
             ResultBody::Number(number) => Body::Number(number),
-            ResultBody::Value(value) => {
-                Body::Value { len: value.len(), value_or_hash: value_or_hash(value).into() }
-            }
+            ResultBody::Value(value) => Body::Value(value.into()),
+            ResultBody::Digest(digest) => Body::Digest(digest),
         };
         let ReplicaResult { index, view, status, .. } = *result;
         let voters = [from].into_iter().collect();
@@ -215,20 +203,11 @@ impl CountedResult {
     fn matches(&self, result: &ReplicaResult<'_>) -> bool {
         let body = match (&self.body, &result.body) {
             (Body::Number(known), ResultBody::Number(number)) => known == number,
-            (Body::Value { len, value_or_hash: known }, ResultBody::Value(value)) => {
-                *len == value.len() && **known == *value_or_hash(value)
-            }
+            (Body::Value(known), ResultBody::Value(value)) => **known == **value,
+            (Body::Digest(known), ResultBody::Digest(digest)) => known == digest,
             _ => false,
         };
         body && (self.index, self.view, self.status) == (result.index, result.view, result.status)
-    }
-}
-
-fn value_or_hash(value: &[u8]) -> Cow<'_, [u8]> {
-    if value.len() <= VALUE_BYTES_KEPT_MAX.get() {
-        Cow::Borrowed(value)
-    } else {
-        Cow::Owned(blake3::hash(value).as_bytes().to_vec())
     }
 }
 

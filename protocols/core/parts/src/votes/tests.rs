@@ -338,30 +338,3 @@ proptest! {
         prop_assert_eq!(accepted, (1..=COMMANDS).map(correct_result).collect::<Vec<_>>());
     }
 }
-
-#[test]
-fn an_unordered_read_needs_three_equal_answers_or_is_sent_again_and_ordered() {
-    let read = || Request::Read(commands(1, 1, 1));
-    let unordered = |index, value: &[u8]| {
-        let mut answers = AnswerBuilder::new();
-        answers.begin_values(SESSION, Sequence(1), Index(index));
-        answers.mark_tentative(Term(0));
-        answers.push_value(0, value);
-        answers.finish()
-    };
-    let mut votes = Votes::new(4, 2).with_unordered_reads(true);
-    assert!(votes.asked(&read()));
-    assert!(take(&mut votes, 0, &unordered(5, b"new")).is_empty());
-    assert!(take(&mut votes, 1, &unordered(5, b"new")).is_empty());
-    assert_eq!(take(&mut votes, 2, &unordered(5, b"new")), [(1, Index(5), 0, b"new".to_vec())]);
-
-    let mut votes = Votes::new(4, 2).with_unordered_reads(true);
-    assert!(votes.asked(&read()));
-    assert!(take(&mut votes, 0, &unordered(5, b"new")).is_empty());
-    assert!(take(&mut votes, 1, &unordered(4, b"old")).is_empty());
-    assert_eq!(take(&mut votes, 2, &unordered(4, b"old"))[0].2, 200, "it is refused as busy");
-    assert!(!votes.asked(&read()), "the second attempt is ordered");
-    assert!(take(&mut votes, 3, &unordered(5, b"new")).is_empty());
-    assert!(take(&mut votes, 0, &found(1, b"newer")).is_empty());
-    assert_eq!(take(&mut votes, 1, &found(1, b"newer")).len(), 1, "two committed answers are enough");
-}

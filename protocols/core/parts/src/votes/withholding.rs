@@ -1,11 +1,12 @@
 //! What a replica does for a client that has chosen other [responders](super::responders): it keeps its latest answers instead of sending
-//! them.
+//! them. Answers to unordered reads still leave, because the client has asked this very replica.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use qlab_kernel::Time;
+use qlab_kernel::client::{AnswerBody, answers};
+use qlab_kernel::{Refusal, Time};
 
 /// A frame is discarded when one is added that is so much newer.
 pub(super) const KEPT: Duration = Duration::from_millis(250);
@@ -32,6 +33,14 @@ impl Delivery {
     pub fn of_frame(frame: &[u8]) -> Option<Self> {
         [Self::Withhold, Self::Send].into_iter().find(|delivery| delivery.frame() == frame)
     }
+}
+
+/// Whether a frame may be kept. If one of its answers must leave, the others cost little more.
+#[must_use]
+pub fn may_withhold(frame: &[u8]) -> bool {
+    answers(frame)
+        .flatten()
+        .all(|it| it.unordered_in.is_none() && it.body != AnswerBody::Refused(Refusal::Busy))
 }
 
 /// The latest frames of answers to one connection.

@@ -58,8 +58,7 @@ impl Timers {
         let (clock, node) = (burst.clock, burst.node);
         let wait = self.waits.get_mut(&burst.process).expect("its burst has begun");
         match record {
-            // This record is repeated after each snapshot.
-            Record::Entered { view } if *view > wait.view || !wait.active => {
+            Record::Began { view, .. } => {
                 (wait.view, wait.since) = (*view, clock);
                 (wait.active, wait.began_as_primary) = (true, false);
             }

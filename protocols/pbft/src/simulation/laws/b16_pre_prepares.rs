@@ -1,5 +1,5 @@
 //! B16: a replica sends a pre-prepare or prepare only if it could recall it after a crash. Its disk has a record of it, or all proofs of the
-//! requests are valid at this replica. B17: a vote reports as pre-prepared only digests that are safe in their view, and not forged.
+//! requests are valid at this replica. Its votes report what it has pre-prepared. B17: a vote reports as pre-prepared only digests that are safe in their view, and not forged.
 
 use std::collections::HashMap;
 
@@ -9,10 +9,11 @@ use qlab_keys::Digest;
 
 use super::ledger::Ledger;
 use crate::byzantine::forged_requests;
-use crate::message::{Message, PrePrepare, Proposal, ViewChange};
+use crate::message::{Message, PrePrepare, Proposal, Report, ViewChange};
 use crate::{Config, Pbft, Record};
 
 const RECALLED: &str = "B16 replicas send only pre-prepares and prepares that they can recall after a crash";
+const REPORTED: &str = "B16 a vote reports on all pre-prepared entries of its sender";
 const SAFE: &str = "B17 a vote reports only safe digests of clients' requests as pre-prepared";
 
 /// What each process has pre-prepared.
@@ -44,8 +45,8 @@ impl PrePrepares {
                     .all(|it| keys.proves(burst.node, *authentication, it.client(), it.digest(), it.proof()));
                 records.entry((*view, *seq, *requests.digest())).or_insert((lsn, is_proved));
             }
-            Record::PrePrepared { view, first, digests } => {
-                for (seq, digest) in (first.0..).zip(digests) {
+            Record::Began { view, after, digests } => {
+                for (seq, digest) in (after.0 + 1..).zip(digests) {
                     records.entry((*view, Index(seq), *digest)).or_insert((lsn, false));
                 }
             }
@@ -73,6 +74,25 @@ impl PrePrepares {
             return Ok(());
         }
         broken(RECALLED, format!("{} could forget {digest:?} at {seq} in view {view}", burst.node))
+    }
+
+    /// A vote must have every pre-prepared digest in its window, unless the report on that entry is full.
+    pub(crate) fn check_complete(&self, process: usize, vote: &ViewChange, ledger: &Ledger) -> Verdict {
+        let window = vote.stable.seq.0 + 1..=vote.stable.seq.0 + self.config.log_window as u64;
+        let records = self.processes.get(&process).into_iter().flat_map(|it| it.records.keys());
+        let omitted = records.filter(|(view, seq, digest)| {
+            let is_reported = |it: &Report| {
+                it.pre_prepared_in(digest) >= Some(*view) || it.pre_prepared.len() == 3 * ledger.faulty()
+            };
+            window.contains(&seq.0) && !vote.report(*seq).is_some_and(is_reported)
+        });
+        match omitted.min() {
+            Some((view, seq, _)) => broken(
+                REPORTED,
+                format!("{} omits {seq}, which it has pre-prepared in view {view}", vote.voter),
+            ),
+            None => Ok(()),
+        }
     }
 }
 

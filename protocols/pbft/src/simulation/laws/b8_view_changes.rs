@@ -41,7 +41,7 @@ impl ViewChanges {
         let changing = self.changing.entry(process).or_default();
         match record {
             Record::Voted(_) => *changing = true,
-            Record::Entered { .. } => *changing = false,
+            Record::Entered { .. } | Record::Began { .. } => *changing = false,
             Record::Accepted(PrePrepare { seq, .. }) if *changing => {
                 return broken(CHANGING, format!("process {process} accepts {seq} during a view change"));
             }

@@ -1,15 +1,16 @@
 //! B9: a client accepts an answer only after f + 1 different replicas have sent the same one. Tentative answers need 2f + 1 replicas
-//! that executed the command in the same view. The answers are counted here again. B15: the entry of an accepted answer is committed.
+//! that executed the command in the same view, and unordered ones 2f + 1 with the same result. The answers are counted here again. B15: the entry of an accepted answer is committed.
 
 use std::collections::HashMap;
 
 use qlab_engine::laws::{ClientNumber, Verdict, broken};
-use qlab_kernel::client::{AnswerBody, answers};
+use qlab_kernel::client::{AnswerBody, Form, answers, long_value_digest};
 use qlab_kernel::{Index, NodeId, NodeSet, SessionId, Term};
 
 use super::ledger::Ledger;
 
-const LAW: &str = "B9 clients accept only answers that f + 1 replicas sent, or 2f + 1 if they are tentative";
+const LAW: &str =
+    "B9 clients accept only answers that f + 1 replicas sent, or 2f + 1 if they are tentative or unordered";
 
 const COMMITTED: &str = "B15 clients accept only answers from committed entries";
 
@@ -34,6 +35,18 @@ pub(crate) fn check_entries(client: ClientNumber, frame: &[u8], ledger: &Ledger)
 pub(crate) struct Clients {
     matching: usize,
     received: HashMap<(ClientNumber, SessionId, u64), Vec<Sent>>,
+    /// The same for unordered answers, by their result.
+    unordered: HashMap<(ClientNumber, SessionId, u64, Unordered), NodeSet>,
+}
+
+/// A status, whether the bytes are the digest of a long value, and the bytes.
+type Unordered = (u8, bool, Vec<u8>);
+
+fn unordered(Reply(_, _, status, bytes): Reply, form: Form) -> Unordered {
+    match long_value_digest(&bytes).filter(|_| form == Form::Values) {
+        Some(digest) => (status, true, digest.to_vec()),
+        None => (status, form == Form::Digests, bytes),
+    }
 }
 
 /// An answer, the view in which the command was executed if that was done tentatively, and the replicas that sent it.
@@ -45,11 +58,18 @@ struct Reply(bool, u64, u8, Vec<u8>);
 
 impl Clients {
     pub(crate) fn new(matching: usize) -> Self {
-        Self { matching, received: HashMap::new() }
+        Self { matching, received: HashMap::new(), unordered: HashMap::new() }
     }
 
     pub(crate) fn answered(&mut self, client: ClientNumber, from: NodeId, frame: &[u8]) {
-        for (session, number, view, reply) in items(frame) {
+        for (session, number, (view, form), reply) in items(frame) {
+            if let Some(form) = form {
+                self.unordered
+                    .entry((client, session, number, unordered(reply, form)))
+                    .or_default()
+                    .insert(from);
+                continue;
+            }
             let replies = self.received.entry((client, session, number)).or_default();
             match replies.iter_mut().find(|(known, in_view, _)| (known, in_view) == (&reply, &view)) {
                 Some((_, _, senders)) => _ = senders.insert(from),
@@ -60,6 +80,11 @@ impl Clients {
 
     pub(crate) fn accepted(&self, client: ClientNumber, frame: &[u8]) -> Verdict {
         for (session, number, _, reply) in items(frame) {
+            let readers =
+                self.unordered.get(&(client, session, number, unordered(reply.clone(), Form::Values)));
+            if reply.0 && readers.is_some_and(|readers| readers.len() >= 2 * self.matching - 1) {
+                continue;
+            }
             let sent = self.received.get(&(client, session, number)).into_iter().flatten();
             let sent: Vec<&Sent> = sent.filter(|(known, _, _)| *known == reply).collect();
             let senders_in = |view: Option<Term>| {
@@ -80,21 +105,24 @@ impl Clients {
     }
 }
 
+/// The view of a tentative answer, and the form of an unordered one.
+type Marks = (Option<Term>, Option<Form>);
+
 /// All answers to commands in a frame, up to the first malformed one.
-fn items(frame: &[u8]) -> Vec<(SessionId, u64, Option<Term>, Reply)> {
+fn items(frame: &[u8]) -> Vec<(SessionId, u64, Marks, Reply)> {
     let mut items = Vec::new();
     for answer in answers(frame).map_while(Result::ok) {
         let (session, numbers, index) = (answer.session, answer.first.0.., answer.index.0);
-        let view = answer.tentative_in;
+        let marks = (answer.tentative_in, answer.unordered_in);
         match answer.body {
             AnswerBody::Written(outcomes) => {
                 items.extend(numbers.zip(outcomes.iter()).map(|(number, it)| {
-                    (session, number, view, Reply(false, index, it.status, it.number.to_le_bytes().to_vec()))
+                    (session, number, marks, Reply(false, index, it.status, it.number.to_le_bytes().to_vec()))
                 }))
             }
             AnswerBody::Values(values) => {
                 items.extend(numbers.zip(values.iter()).map(|(number, (status, value))| {
-                    (session, number, view, Reply(true, index, status, value.to_vec()))
+                    (session, number, marks, Reply(true, index, status, value.to_vec()))
                 }))
             }
             AnswerBody::Refused(_) | AnswerBody::Moved(_) => {}

@@ -92,6 +92,10 @@ impl Ledger {
         NodeId((view.0 % self.disks.nodes() as u64) as u16)
     }
 
+    pub(crate) fn node(&self, process: usize) -> NodeId {
+        self.disks.node(process)
+    }
+
     pub(crate) fn byzantine(&self) -> NodeSet {
         NodeSet::first(self.disks.nodes()).difference(self.correct)
     }
@@ -119,7 +123,7 @@ impl Ledger {
     /// Takes in a record that a process persists. It counts once it is durable.
     pub(crate) fn write(&mut self, process: usize, lsn: Lsn, record: &Record) {
         let note = match record {
-            Record::Entered { view } => Note::Entered(*view),
+            Record::Entered { view } | Record::Began { view, .. } => Note::Entered(*view),
             Record::Prepared { seq, proposal } => {
                 Note::Prepared(Certificate { seq: *seq, view: proposal.view, digest: proposal.digest })
             }

@@ -200,6 +200,7 @@ fn reason(refusal: Refusal) -> String {
         Refusal::NotLeader(Some(leader)) => format!("{leader} leads"),
         Refusal::NotLeader(None) => "no leader is known".to_owned(),
         Refusal::Busy => "busy".to_owned(),
+        Refusal::Conflict => "conflict".to_owned(),
     }
 }
 

@@ -1,0 +1,171 @@
+use qlab_kernel::client::{AnswerBody, AnswerBuilder, answers};
+use qlab_kernel::{Batch, Refusal, Request, Sequence, SessionId, Term};
+
+use super::*;
+use crate::Votes;
+
+const SESSION: SessionId = SessionId(7);
+const LONG: &[u8] = &[1; 2000];
+
+/// A client of four replicas, and its last read.
+struct Client {
+    votes: Votes,
+    number: Sequence,
+}
+
+impl Client {
+    /// Its first read is on its way, with replica 0 as the replier.
+    fn new() -> Self {
+        let mut client = Self { votes: Votes::new(4, 2).with_unordered_reads(true), number: Sequence::ZERO };
+        assert_eq!(client.read(), Some(Readers { replicas: NodeSet::first(4), replier: NodeId(0) }));
+        client
+    }
+
+    fn read(&mut self) -> Option<Readers> {
+        self.number = self.number.next();
+        self.repeat()
+    }
+
+    fn repeat(&mut self) -> Option<Readers> {
+        self.votes.asked(&Request::Read(Batch::of(SESSION, self.number, &[b"key"])))
+    }
+
+    /// What the client makes of a frame: a value, or "conflict".
+    fn take(&mut self, from: u16, write: impl FnOnce(&mut AnswerBuilder)) -> Option<Vec<u8>> {
+        let (mut frame, mut accepted) = (AnswerBuilder::new(), Vec::new());
+        write(&mut frame);
+        self.votes.take(NodeId(from), &frame.finish(), &mut accepted).unwrap();
+        accepted.first().map(|frame| result(frame))
+    }
+
+    /// Each replica answers from another entry.
+    fn answer(&mut self, from: u16, mark: impl Fn(&mut AnswerBuilder), bytes: &[u8]) -> Option<Vec<u8>> {
+        let number = self.number;
+        self.take(from, |answer| {
+            answer.begin_values(SESSION, number, Index(from.into()));
+            mark(answer);
+            answer.push_value(0, bytes);
+        })
+    }
+
+    fn value(&mut self, from: u16, value: &[u8]) -> Option<Vec<u8>> {
+        self.answer(from, |answer| answer.mark_unordered(Form::Values), value)
+    }
+
+    fn digest(&mut self, from: u16, value: &[u8]) -> Option<Vec<u8>> {
+        self.answer(from, |answer| answer.mark_unordered(Form::Digests), &long_value_digest(value).unwrap())
+    }
+}
+
+fn result(frame: &[u8]) -> Vec<u8> {
+    match answers(frame).next().unwrap().unwrap().body {
+        AnswerBody::Values(values) => values.iter().next().unwrap().1.to_vec(),
+        AnswerBody::Refused(Refusal::Conflict) => b"conflict".to_vec(),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn three_equal_values_from_different_entries_are_accepted_once() {
+    let mut client = Client::new();
+    assert_eq!(
+        [1, 1, 2, 3, 0].map(|from| client.value(from, b"x")),
+        [None, None, None, Some(b"x".to_vec()), None]
+    );
+}
+
+#[test]
+fn a_read_whose_first_three_answers_differ_is_ordered() {
+    let mut client = Client::new();
+    assert_eq!([client.value(0, b"new"), client.value(1, b"old")], [None, None]);
+    assert_eq!(client.value(2, b"old").unwrap(), b"conflict");
+    assert_eq!((client.repeat(), client.value(3, b"old")), (None, None));
+    let number = client.number;
+    let ordered = [0, 1].map(|from| {
+        client.take(from, |answer| {
+            answer.begin_values(SESSION, number, Index(9));
+            answer.push_value(0, b"new");
+        })
+    });
+    assert_eq!(ordered, [None, Some(b"new".to_vec())]);
+}
+
+#[test]
+fn a_refusal_counts_as_another_answer() {
+    let mut client = Client::new();
+    assert_eq!([0, 1].map(|from| client.value(from, b"x")), [None, None]);
+    let refusal = client.take(2, |answer| answer.refuse_numbers(SESSION, Sequence(1), 1, Refusal::Busy));
+    assert_eq!(refusal.unwrap(), b"conflict");
+}
+
+#[test]
+fn a_tentative_answer_does_not_count_as_an_unordered_one() {
+    let mut client = Client::new();
+    assert_eq!([0, 1].map(|from| client.value(from, b"x")), [None, None]);
+    assert_eq!(client.answer(2, |answer| answer.mark_tentative(Term(0)), b"x"), None);
+}
+
+#[test]
+fn a_long_value_is_accepted_with_two_digests_whenever_it_arrives() {
+    for digests_before in 0..=3 {
+        let mut client = Client::new();
+        let mut results = Vec::from_iter((1..=digests_before).map(|from| client.digest(from, LONG)));
+        results.push(client.value(0, LONG));
+        results.extend((digests_before + 1..=2).map(|from| client.digest(from, LONG)));
+        assert_eq!(results.pop().unwrap().unwrap(), LONG);
+        assert!(results.iter().all(Option::is_none));
+    }
+}
+
+#[test]
+fn a_replier_with_another_value_or_only_a_digest_causes_a_conflict() {
+    for answer in [|it: &mut Client| it.value(0, &[2; 2000]), |it: &mut Client| it.digest(0, LONG)] {
+        let mut client = Client::new();
+        assert_eq!([1, 2, 3].map(|from| client.digest(from, LONG)), [None, None, None]);
+        assert_eq!(answer(&mut client).unwrap(), b"conflict");
+    }
+}
+
+#[test]
+fn a_digest_does_not_match_a_short_value_with_its_bytes() {
+    let mut client = Client::new();
+    assert_eq!([client.value(0, &long_value_digest(LONG).unwrap()), client.digest(1, LONG)], [None, None]);
+    assert_eq!(client.digest(2, LONG).unwrap(), b"conflict");
+}
+
+#[test]
+fn the_last_silent_replier_is_passed_over() {
+    let mut client = Client::new();
+    for next in [1, 0, 1] {
+        assert_eq!(client.repeat(), None);
+        assert_eq!(client.read().unwrap().replier, NodeId(next));
+    }
+    let mut frames = Vec::new();
+    client.votes.give_up_unordered(&mut frames);
+    assert_eq!((result(&frames[0]), client.read().unwrap().replier), (b"conflict".to_vec(), NodeId(0)));
+}
+
+#[test]
+fn a_read_is_ordered_at_once_if_too_few_replicas_can_be_reached() {
+    let read = Request::Read(Batch::of(SESSION, Sequence(2), &[b"key"]));
+    assert_eq!(Client::new().votes.asked_among(&read, NodeSet::first(2)), None);
+}
+
+#[test]
+fn reads_are_ordered_at_once_only_while_conflicts_are_common() {
+    let mut client = Client::new();
+    let mut attempts_of_1000 = |conflict_every: u64| {
+        let attempt = |number: &u64| {
+            let is_tried = client.read().is_some();
+            let last: &[u8] = if number.is_multiple_of(conflict_every) { b"y" } else { b"x" };
+            for (from, value) in [(0, &b"x"[..]), (1, b"x"), (2, last)] {
+                client.value(from, value);
+            }
+            is_tried
+        };
+        (1..=1000).filter(attempt).count()
+    };
+    assert_eq!(attempts_of_1000(10), 1000);
+    assert!(attempts_of_1000(1) < 40);
+    assert_eq!([(); 3].map(|()| attempts_of_1000(u64::MAX))[2], 1000);
+}
