@@ -331,6 +331,9 @@ impl Load {
                 if self.failover.has_keepalive {
                     voting.keep_alive();
                 }
+                if let Some(credentials) = &contact.groups[0].credentials {
+                    voting.send_parcels(credentials.parcel_limits());
+                }
                 // Among distant replicas, the first answers come from other ones as the leader changes.
                 if reach == Reach::Near && self.spec.values.largest() <= WITHHELD_VALUE_BYTES_MAX {
                     voting.choose_responders();

@@ -245,6 +245,15 @@ fn clusters_of_releases_keep_their_data_and_open_new_sessions() {
     }
 }
 
+/// The last write is prepared at all replicas and committed at none. The backups have voted for the next view, and their votes were lost.
+#[test]
+fn pbft_continues_from_the_middle_of_a_view_change() {
+    for release in ["ba9cc8c8/view-change", "later/view-change"] {
+        let opening = |number| Batch::opening(session(number), Generation(number));
+        assert_continues::<Pbft>(release, CHECKPOINTS, opening, true);
+    }
+}
+
 #[test]
 fn a_stored_snapshot_with_generations_keeps_its_evicted_sessions_closed() {
     let opening = |number| Batch::opening(session(number), Generation(number));

@@ -2,7 +2,7 @@
 //!
 //! A connection of this target is a bundle: one QUIC connection to each replica. Where replicas answer reads without ordering
 //! them, a read goes to its readers, without a proof. Any other request goes to the primary that the replicas named last,
-//! followed by a proof of the client's identity. If no answer comes, the driver sends a probe, to all replicas; then the
+//! followed by a proof of the client's identity, which the requests of one turn may share. If no answer comes, the driver sends a probe, to all replicas; then the
 //! backups watch the primary (Castro and Liskov, OSDI '99, §4.1). New commands still go to the primary alone: backups would
 //! relay them, which multiplies the work of a cluster that is only slow.
 //!
@@ -25,6 +25,7 @@ use bytes::Bytes;
 use qlab_kernel::client::AnswerBuilder;
 use qlab_kernel::{NodeId, NodeSet, Request, Sequence, SessionId, Sink, Time, Wire};
 use qlab_parts::Votes;
+use qlab_parts::parcel::{Limits, Outbox};
 use qlab_parts::votes::introduction::Introduction;
 use qlab_parts::votes::responders::Responders;
 use qlab_parts::votes::withholding::Delivery;
@@ -69,6 +70,15 @@ pub struct Voting<P> {
     /// Events for the driver.
     output: Vec<Event>,
     agreed: Vec<Bytes>,
+    /// The requests that wait for their proof, at most until the next [`receive`](Target::receive).
+    outbox: Outbox<Receivers>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Receivers {
+    Connection(usize),
+    /// All connections of this bundle.
+    Bundle(usize),
 }
 
 #[derive(Debug)]
@@ -179,12 +189,35 @@ impl<P: Prove> Voting<P> {
             received: Vec::new(),
             output: Vec::new(),
             agreed: Vec::new(),
+            outbox: Outbox::new(Limits::NONE),
         })
     }
 
     /// Leaves a replica that acknowledges nothing, without waiting for a timeout.
     pub fn keep_alive(&mut self) {
         self.links.connections.keep_alive();
+    }
+
+    /// Lets requests share a proof, within these limits.
+    pub fn send_parcels(&mut self, limits: Limits) {
+        self.outbox = Outbox::new(limits);
+    }
+
+    /// Sends the requests that wait for their proof.
+    fn seal(&mut self) {
+        let (size, Self { outbox, links, by_group, groups, .. }) = (self.replicas.len(), self);
+        let connections = match outbox.to() {
+            Some(Receivers::Connection(only)) => only..only + 1,
+            Some(Receivers::Bundle(link)) => link * size..(link + 1) * size,
+            None => return,
+        };
+        let prover = &mut by_group[groups.of_number(connections.start / size)].prover;
+        outbox.seal(
+            |whole| prover.prove(whole),
+            |request, suffix| {
+                connections.clone().for_each(|connection| send(links, connection, request, suffix));
+            },
+        );
     }
 
     /// Lets all but f + 1 replicas withhold their answers under load, and asks only 2f + 1 for unordered reads.
@@ -223,7 +256,12 @@ impl<P: Prove> Voting<P> {
     /// Makes the driver send the unordered reads of a group again, as ordered ones.
     fn give_up_unordered(&mut self, group: usize) {
         self.by_group[group].votes.give_up_unordered(&mut self.agreed);
-        self.output.extend(self.agreed.drain(..).map(|frame| Event::Frame { link: group, frame }));
+        self.pass_on(group);
+    }
+
+    /// Gives the driver the frames that the votes of a group have made.
+    fn pass_on(&mut self, link: usize) {
+        self.output.extend(self.agreed.drain(..).map(|frame| Event::Frame { link, frame }));
     }
 
     fn bundles_of(&self, group: usize) -> impl Iterator<Item = usize> + use<P> {
@@ -246,9 +284,9 @@ impl<P: Prove> Voting<P> {
         }
     }
 
-    /// The only connection that gets the request; `None` if it goes to all replicas. After a restart, a primary
-    /// may need long for the handshakes of all bundles. Meanwhile they share those that it has made.
-    fn receiver(&mut self, link: usize, request: &Request) -> Option<usize> {
+    /// Who gets the request, and whether it is a complaint. After a restart, a primary may need long for the handshakes of all bundles.
+    /// Meanwhile they share those that it has made.
+    fn receivers(&mut self, link: usize, request: &Request) -> (Receivers, bool) {
         let (Request::Write(batch) | Request::Read(batch)) = request;
         let (mut is_for_all, mut new_sessions) = (false, Vec::new());
         for burst in batch.bursts() {
@@ -263,13 +301,12 @@ impl<P: Prove> Voting<P> {
             session.fresh = session.fresh.max(fresh);
         }
         let group = self.group(link);
-        let (primary, other_link) = (group.primary.filter(|_| !group.asks_all)?, group.primary_link);
+        let (all, other_link) = ((Receivers::Bundle(link), is_for_all), group.primary_link);
+        let Some(primary) = group.primary.filter(|_| !group.asks_all) else { return all };
         let bundle = &mut self.bundles[link];
         bundle.has_bypassed |= !bundle.connected[primary] && !batch.opens_session();
-        let carrier = if bundle.connected[primary] { link } else { other_link? };
-        if is_for_all {
-            return None;
-        }
+        let carrier = if bundle.connected[primary] { Some(link) } else { other_link };
+        let Some(carrier) = carrier.filter(|_| !is_for_all) else { return all };
         for session in new_sessions {
             for place in (0..self.replicas.len()).filter(|place| *place != primary) {
                 self.links
@@ -277,7 +314,7 @@ impl<P: Prove> Voting<P> {
                     .notify(link * self.replicas.len() + place, &Introduction(session).frame());
             }
         }
-        Some(carrier * self.replicas.len() + primary)
+        (Receivers::Connection(carrier * self.replicas.len() + primary), false)
     }
 
     fn on_event(&mut self, now: Time, event: Event) {
@@ -342,6 +379,11 @@ impl<P: Prove> Voting<P> {
         if let Err(error) = votes.take(self.replicas[place], frame, &mut self.agreed) {
             tracing::debug!(place, %error, "a replica sent a frame that cannot be decoded");
         }
+        readers
+            .as_mut()
+            .zip(responders.as_ref())
+            .into_iter()
+            .for_each(|(readers, ordered)| readers.wait_like(ordered));
         for responders in responders.iter_mut().chain(readers) {
             responders.answered(now, self.replicas[place], votes);
         }
@@ -368,6 +410,13 @@ impl<P: Prove> Voting<P> {
     }
 }
 
+fn send(links: &mut Links<Wires>, connection: usize, request: &Request, suffix: &[u8]) {
+    links.connections.send(connection, |sink| {
+        request.encode(sink);
+        sink.put(suffix);
+    });
+}
+
 impl<P: Prove> Target for Voting<P> {
     fn retry(&self) -> Retry {
         Retry::SameNumber
@@ -387,31 +436,35 @@ impl<P: Prove> Target for Voting<P> {
 
     fn send(&mut self, link: usize, request: Request) {
         let first_connection = link * self.replicas.len();
-        let Group { prover, votes, responders, readers, chosen_readers, .. } =
+        let Group { votes, responders, readers, chosen_readers, .. } =
             &mut self.by_group[self.groups.of_number(link)];
-        let connected = &self.bundles[link].connected;
+        let (connected, now) = (&self.bundles[link].connected, Time(monotonic_ns()));
+        votes.set_time(now);
         let candidates = chosen_readers.unwrap_or(NodeSet::first(connected.len())).iter();
         let unordered =
             votes.asked_among(&request, candidates.filter(|it| connected[usize::from(it.0)]).collect());
         if let Some(responders) = if unordered.is_some() { readers } else { responders } {
-            responders.asked(Time(monotonic_ns()), &request);
+            responders.asked(now, &request);
         }
-        let proof = if unordered.is_some() { Bytes::new() } else { prover.prove(&request) };
-        let receiver = self.receiver(link, &request);
-        let mut send = |connection, suffix: &[u8]| {
-            self.links.connections.send(connection, |sink| {
-                request.encode(sink);
-                sink.put(suffix);
-            });
-        };
-        match (unordered, receiver) {
-            (Some(readers), _) => {
-                for reader in readers.replicas.iter() {
-                    send(first_connection + usize::from(reader.0), readers.form(reader).suffix());
-                }
+        let (to, is_complaint) = self.receivers(link, &request);
+        // Replicas recognise a repeated complaint by its digest, so it shares no proof.
+        if is_complaint || unordered.is_none() && !self.outbox.has_room(to, &request) {
+            self.seal();
+        }
+        if let Some(readers) = unordered {
+            for reader in readers.replicas.iter() {
+                send(
+                    &mut self.links,
+                    first_connection + usize::from(reader.0),
+                    &request,
+                    readers.form(reader).suffix(),
+                );
             }
-            (None, Some(only)) => send(only, &proof),
-            (None, None) => (0..self.replicas.len()).for_each(|place| send(first_connection + place, &proof)),
+            return;
+        }
+        self.outbox.push(to, request);
+        if is_complaint {
+            self.seal();
         }
     }
 
@@ -434,19 +487,24 @@ impl<P: Prove> Target for Voting<P> {
     }
 
     async fn receive(&mut self, events: &mut Vec<Event>) {
+        self.seal();
         loop {
             let choices =
                 self.by_group.iter().flat_map(|group| group.responders.iter().chain(&group.readers));
-            let deadline = choices.filter_map(Responders::deadline).min();
+            let disputes = self.by_group.iter().filter_map(|group| group.votes.deadline());
+            let deadline = choices.filter_map(Responders::deadline).chain(disputes).min();
             // The socket is read even if events wait: a driver that redirects in every turn must see answers.
             let until_ns = if self.output.is_empty() { deadline.map(|deadline| deadline.0) } else { Some(0) };
             self.links.receive(&mut self.received, until_ns).await;
             let now = Time(monotonic_ns());
+            self.by_group.iter_mut().for_each(|group| group.votes.set_time(now));
             let mut received = std::mem::take(&mut self.received);
             received.drain(..).for_each(|event| self.on_event(now, event));
             self.received = received;
             for group in 0..self.by_group.len() {
                 self.update_responders(group, |responders| responders.advance(now));
+                self.by_group[group].votes.end_disputes(&mut self.agreed);
+                self.pass_on(group);
             }
             if !self.output.is_empty() {
                 return events.append(&mut self.output);

@@ -169,6 +169,11 @@ impl Mempool {
         self.requests.len()
     }
 
+    /// The requests that they count as.
+    pub(crate) const fn requests(&self) -> usize {
+        self.requests.requests()
+    }
+
     /// The bytes that each client has sent itself.
     #[cfg(feature = "simulation")]
     pub(crate) fn client_bytes(&self) -> impl Iterator<Item = usize> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hashbrown::HashSet;
-use qlab_bft::request::{ClientRequest, Requests};
+use qlab_bft::request::{ClientRequest, Requests, Room};
 use qlab_kernel::{Effects, Event, NodeId, NodeSet, Time};
 use qlab_keys::{Digest, Signature};
 
@@ -122,11 +122,9 @@ impl Jolteon {
                 && (!is_relayed && !self.intake.needs_vouches(request)
                     || *is_confirmed && self.has_vouches_left(request))
         };
-        let (bytes_max, mut bytes) = (self.config.block_bytes.min(body_bytes_max(self.quorum)), 0);
-        let fitting = self.mempool.in_turn(self.proposing.last_client, qualifies).take_while(|request| {
-            bytes += request.len();
-            bytes <= bytes_max || bytes == request.len()
-        });
-        fitting.take(if self.config.batching { self.config.entry_requests } else { 1 }).cloned().collect()
+        let requests_max = if self.config.batching { self.config.entry_requests } else { 1 };
+        let mut room = Room::of(requests_max, self.config.block_bytes.min(body_bytes_max(self.quorum)));
+        let waiting = self.mempool.in_turn(self.proposing.last_client, qualifies);
+        waiting.take_while(|request| room.take(request)).cloned().collect()
     }
 }

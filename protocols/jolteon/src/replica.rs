@@ -156,7 +156,7 @@ impl Protocol for Jolteon {
             return 0;
         }
         let proposed = self.requests_up_to(self.safety.voted);
-        self.mempool.len().saturating_sub(proposed.unwrap_or_default())
+        self.mempool.requests().saturating_sub(proposed.unwrap_or_default())
     }
 
     fn request_room(&self) -> usize {
@@ -272,7 +272,7 @@ impl Jolteon {
     }
 
     fn requests_up_to(&self, tip: BlockId) -> Option<usize> {
-        Some(self.tree.branch(tip)?.iter().map(|block| block.requests.len()).sum())
+        Some(self.tree.branch(tip)?.iter().map(|block| block.requests.count()).sum())
     }
 
     /// Each other replica of `among` has its turn, because some may be down or Byzantine.

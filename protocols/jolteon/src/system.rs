@@ -6,6 +6,7 @@ use qlab_bft::authentication::Authenticator;
 use qlab_bft::quorum::matching;
 use qlab_kernel::{Protocol, Seat};
 use qlab_keys::Keyring;
+use qlab_parts::parcel::Limits;
 use qlab_system::distance::millis;
 use qlab_system::{About, Behaviour, Byzantine, ClientRules, Counter, Formulas, Keys, Options, System};
 
@@ -65,6 +66,14 @@ impl System for Jolteon {
             matching: matching(replicas),
             unordered_reads: false,
         })
+    }
+
+    fn parcel_limits(config: &Config) -> Limits {
+        if config.batching {
+            Limits { requests: config.entry_requests, bytes: config.block_bytes }
+        } else {
+            Limits::NONE
+        }
     }
 
     fn misbehave(behaviour: Behaviour, seat: Seat, config: &Config) -> Option<Box<dyn Byzantine<Self>>> {

@@ -9,6 +9,7 @@ use qlab_kernel::{NodeId, NodeSet, Seat};
 use qlab_machines::MachineKind;
 use qlab_parts::Configuration;
 use qlab_parts::config::Describe;
+use qlab_parts::parcel;
 use qlab_system::{
     About, Behaviour, ClientRules, Counter, Eventual, Formulas, Options, OptionsError, System,
 };
@@ -60,7 +61,7 @@ pub struct Configured {
     /// What it promises, if it is an eventually consistent store.
     pub eventual: Option<Eventual>,
     /// What its clients must do, if it tolerates Byzantine replicas.
-    pub client_rules: Option<ClientRules>,
+    pub client_rules: Option<(ClientRules, parcel::Limits)>,
     /// What a Byzantine replica can do in a measured run.
     pub behaviours: Vec<Behaviour>,
 }
@@ -114,13 +115,13 @@ impl Entry {
 
 fn configure<S: System>(options: &Options, replicas: usize) -> Result<Configured, OptionsError> {
     let config = options::configure::<S>(options, replicas)?;
-    let client_rules = S::client_rules(&config, replicas);
+    let client_rules = S::client_rules(&config, replicas).map(|rules| (rules, S::parcel_limits(&config)));
     if client_rules.is_some() != S::ABOUT.tolerates_byzantine {
         return Err(options::invalid::<S>(
             "a system must have client_rules exactly if it tolerates Byzantine replicas".into(),
         ));
     }
-    if client_rules.is_some_and(|rules| rules.matching > 1) && !S::EVERY_REPLICA_ANSWERS {
+    if client_rules.is_some_and(|(rules, _)| rules.matching > 1) && !S::EVERY_REPLICA_ANSWERS {
         return Err(options::invalid::<S>(
             "its clients wait for several answers, so EVERY_REPLICA_ANSWERS must be true".into(),
         ));

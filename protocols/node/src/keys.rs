@@ -7,6 +7,7 @@ use qlab_host::keys::signing_secret;
 use qlab_kernel::NodeId;
 use qlab_keys::{Authentication, ClientKeys, KeyError, Keyring, Prover};
 use qlab_parts::Votes;
+use qlab_parts::parcel::Limits;
 use qlab_system::ClientRules;
 use qlab_transport::{Fingerprint, Identity};
 use serde::{Deserialize, Serialize};
@@ -22,6 +23,7 @@ pub struct Credentials {
     matching: usize,
     /// Whether replicas answer reads without ordering them.
     unordered_reads: bool,
+    parcel_limits: Limits,
 }
 
 /// What a client authenticates its requests with.
@@ -36,7 +38,11 @@ enum Secrets {
 impl Credentials {
     /// The credentials of `client` for these replicas.
     #[must_use]
-    pub fn new(rules: ClientRules, replicas: &[Identity], client: &Identity) -> Self {
+    pub fn new(
+        (rules, parcel_limits): (ClientRules, Limits),
+        replicas: &[Identity],
+        client: &Identity,
+    ) -> Self {
         let ClientRules { authentication, matching, unordered_reads } = rules;
         let secrets = match authentication {
             Authentication::Macs => Secrets::Macs(
@@ -44,13 +50,19 @@ impl Credentials {
             ),
             Authentication::Signatures => Secrets::Signing(signing_secret(client)),
         };
-        Self { secrets, replicas: replicas.len(), matching, unordered_reads }
+        Self { secrets, replicas: replicas.len(), matching, unordered_reads, parcel_limits }
     }
 
     /// Decides which answers count: those that enough replicas gave.
     #[must_use]
     pub fn votes(&self) -> Votes {
         Votes::new(self.replicas, self.matching).with_unordered_reads(self.unordered_reads)
+    }
+
+    /// How many requests may share a proof.
+    #[must_use]
+    pub const fn parcel_limits(&self) -> Limits {
+        self.parcel_limits
     }
 
     /// Authenticates the client's requests.
@@ -141,7 +153,7 @@ mod tests {
             let options = toml::Table::from_iter([("authentication".to_owned(), name.into())]);
             let rules = Pbft::client_rules(&options::read::<Pbft>(&options).unwrap(), 4).unwrap();
             let proof = |client: &Identity| -> Bytes {
-                let credentials = Credentials::new(rules, &replicas, client);
+                let credentials = Credentials::new((rules, Limits::NONE), &replicas, client);
                 assert_eq!(credentials.votes().matching(), 2);
                 credentials.prover().prove(&request())
             };

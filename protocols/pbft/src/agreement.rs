@@ -64,9 +64,7 @@ impl Pbft {
             self.slots.at(self.next).is_direct = demanded.is_none();
             let is_proved =
                 !self.needs_vouchers() || demanded.iter().flatten().all(|it| self.is_valid_copy(it));
-            let taken = demanded.unwrap_or_else(|| {
-                self.backlog.take(self.config.entry_requests, self.config.entry_bytes_max())
-            });
+            let taken = demanded.unwrap_or_else(|| self.backlog.take(self.config.entry_room()));
             taken.iter().for_each(|request| effects.batches(request.batch()));
             let requests = Requests::new(taken);
             self.relaying.remove_received(&requests);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use qlab_bft::quorum;
-use qlab_bft::request::REQUESTS_MAX;
+use qlab_bft::request::{REQUESTS_MAX, Room};
 use qlab_kernel::limits::{BATCH_BYTES_MAX, FRAME_BYTES_MAX, SNAPSHOT_CHUNK_BYTES};
 use qlab_keys::{Authentication, Keyring};
 use qlab_parts::config::{Describe, in_range, millis, require};
@@ -105,6 +105,10 @@ impl Config {
     /// Bytes of requests that may share an entry. A larger request gets an entry of its own.
     pub(crate) const fn entry_bytes_max(&self) -> usize {
         if self.batching { self.entry_bytes } else { 1 }
+    }
+
+    pub(crate) const fn entry_room(&self) -> Room {
+        Room::of(self.entry_requests, self.entry_bytes_max())
     }
 
     /// This configuration with the window that so many replicas use.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use qlab_bft::pool::{Place, Pool};
-use qlab_bft::request::{ClientRequest, room_beside};
+use qlab_bft::request::{ClientRequest, Room, room_beside};
 use qlab_kernel::Time;
 use qlab_kernel::knob::Knob;
 use qlab_keys::Digest;
@@ -65,7 +65,7 @@ impl Backlog {
             return Added::Full;
         }
         *of_client += bytes;
-        *self.client_requests.entry(request.client()).or_default() += 1;
+        *self.client_requests.entry(request.client()).or_default() += request.count();
         self.bytes += bytes;
         self.arrivals += 1;
         self.known.insert(Known { request, at: now, arrival: self.arrivals });
@@ -141,19 +141,15 @@ impl Backlog {
     }
 
     /// The requests for the next entry, one from each client in turn: at least one, and as many as the limits allow.
-    pub(crate) fn take(&mut self, requests_max: usize, bytes_max: usize) -> Vec<ClientRequest> {
-        let (mut taken, mut bytes) = (Vec::new(), 0);
-        while taken.len() < requests_max
-            && let Some(request) = self.take_next_if(|next| bytes == 0 || bytes + next.len() <= bytes_max)
-        {
-            bytes += request.len();
-            taken.push(request);
-        }
-        taken
+    pub(crate) fn take(&mut self, mut room: Room) -> Vec<ClientRequest> {
+        std::iter::from_fn(|| self.take_next_if(|next| room.take(next))).collect()
     }
 
     /// Takes the oldest queued request of the next client from its queue, if it `fits`.
-    pub(crate) fn take_next_if(&mut self, fits: impl Fn(&ClientRequest) -> bool) -> Option<ClientRequest> {
+    pub(crate) fn take_next_if(
+        &mut self,
+        fits: impl FnOnce(&ClientRequest) -> bool,
+    ) -> Option<ClientRequest> {
         let place = self.known.fronts_after(self.turn).next()?;
         let request = Some(&self.known[place].request).filter(|request| fits(request))?.clone();
         self.turn = request.client();
@@ -168,7 +164,7 @@ impl Backlog {
 
     /// Number of requests in proposals or demands.
     pub(crate) fn in_flight(&self) -> usize {
-        self.known.len() - self.waiting()
+        self.known.requests() - self.waiting()
     }
 
     /// The requests in proposals or demands.
@@ -192,7 +188,7 @@ impl Backlog {
         let Known { request, .. } = self.known.remove(place);
         let client = request.client();
         self.bytes -= request.len();
-        self.client_requests.entry(client).and_modify(|count| *count -= 1);
+        self.client_requests.entry(client).and_modify(|count| *count -= request.count());
         if let Some(bytes) = self.client_bytes.get_mut(&client) {
             *bytes -= request.len();
             if *bytes == 0 {
@@ -217,9 +213,9 @@ impl Backlog {
     pub(crate) fn check(&self) {
         let queued = self.waiting();
         assert!(
-            queued <= self.known.len(),
+            queued <= self.known.requests(),
             "{queued} requests are queued, but only {} are known",
-            self.known.len()
+            self.known.requests()
         );
         assert_eq!(
             self.bytes,

@@ -92,6 +92,7 @@ impl Pbft {
         let (after, digests) = (plan.stable.seq, plan.digests.clone());
         self.gate = effects.persist(Record::Began { view, after, digests });
         self.pre_prepared.add_plan(view, after, &plan.digests, self.gate);
+        self.reads.note_plan(plan.last(), self.executed);
         self.silent_until = Index::ZERO;
         self.view_timer.enter(now);
         self.slots.leave_view();

@@ -78,7 +78,7 @@ pub enum Record {
     SignedPrePrepare(SignedPrePrepare),
     /// [`Record::Prepared`] in such a journal.
     SignedCertificate(SignedCertificate),
-    /// [`Record::Voted`] in such a journal.
+    /// [`Record::Voted`] in such a journal. Each restart makes the vote anew.
     SignedVote(SignedVote),
 }
 

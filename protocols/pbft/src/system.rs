@@ -6,6 +6,7 @@ use qlab_bft::authentication::Authenticator;
 use qlab_bft::quorum::matching;
 use qlab_kernel::{Protocol, Seat};
 use qlab_keys::Keyring;
+use qlab_parts::parcel::Limits;
 use qlab_system::distance::{large_window, millis};
 use qlab_system::formulas::{Cost, Places, nth_smallest};
 use qlab_system::{
@@ -41,6 +42,14 @@ impl System for Pbft {
     fn client_rules(config: &Config, replicas: usize) -> Option<ClientRules> {
         let Config { authentication, unordered_reads, .. } = *config;
         Some(ClientRules { authentication, matching: matching(replicas), unordered_reads })
+    }
+
+    fn parcel_limits(config: &Config) -> Limits {
+        if config.batching {
+            Limits { requests: config.entry_requests, bytes: config.entry_bytes }
+        } else {
+            Limits::NONE
+        }
     }
 
     fn misbehave(behaviour: Behaviour, seat: Seat, config: &Config) -> Option<Box<dyn Byzantine<Self>>> {

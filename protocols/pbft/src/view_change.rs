@@ -129,10 +129,12 @@ impl Pbft {
         vote: Arc<ViewChange>,
         effects: &mut Effects<Self>,
     ) {
-        let is_newer = self.views.votes.get(&vote.voter).is_none_or(|held| held.view < vote.view);
+        // A new view may name another vote of this replica than it holds: see `Record::SignedVote`.
+        let is_newer = vote.voter != self.seat.me
+            && self.views.votes.get(&vote.voter).is_none_or(|held| held.view < vote.view);
         let is_open = vote.view > self.view || vote.view == self.view && !self.active;
         let is_named = self.is_named(&vote);
-        if !is_open || vote.voter == self.seat.me {
+        if !is_open {
             return;
         }
         if !is_newer && !is_named {

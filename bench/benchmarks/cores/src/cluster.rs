@@ -13,6 +13,7 @@ use qlab_kernel::{
 };
 use qlab_machines::answers::Frames;
 use qlab_machines::{Answers, Application, MachineKind};
+use qlab_parts::parcel::Inbox;
 use qlab_system::System;
 
 use crate::keys;
@@ -51,7 +52,7 @@ pub(crate) trait Cluster {
     fn leader(&self) -> Option<NodeId>;
 
     /// Queues a request at the replicas in `to`.
-    fn request(&mut self, link: usize, to: NodeSet, request: &Request, proof: &Bytes);
+    fn request(&mut self, link: usize, to: NodeSet, request: &Request, suffix: &[u8]);
 
     /// Runs one burst of each replica that has work.
     fn step(&mut self, now: Time);
@@ -69,6 +70,8 @@ pub(crate) struct Typed<S: System> {
     nodes: Vec<Node<S>>,
     /// Sender, receiver and frame of the messages of the last step.
     in_flight: Vec<(NodeId, NodeId, Bytes)>,
+    /// The client sends one parcel after the other.
+    parcel: Inbox,
     block: BytesMut,
     journal: Vec<u8>,
     /// Without the signatures, which the cores count.
@@ -107,6 +110,7 @@ impl<S: System> Typed<S> {
         Self {
             nodes,
             in_flight: Vec::new(),
+            parcel: Inbox::default(),
             block: BytesMut::new(),
             journal: Vec::new(),
             counts: Counts::default(),
@@ -119,13 +123,18 @@ impl<S: System> Cluster for Typed<S> {
         self.nodes[0].replica.driver().core().leader()
     }
 
-    fn request(&mut self, link: usize, to: NodeSet, request: &Request, proof: &Bytes) {
+    fn request(&mut self, link: usize, to: NodeSet, request: &Request, suffix: &[u8]) {
         let (Request::Write(batch) | Request::Read(batch)) = request;
-        let frame_bytes = request.to_bytes().len() + proof.len();
+        let frame_bytes = request.to_bytes().len() + suffix.len();
+        let whole = self.parcel.add(request.clone(), Bytes::copy_from_slice(suffix));
         for Node { id, inputs, links, .. } in &mut self.nodes {
             if to.contains(*id) {
                 let ticket = Ticket(link as u64);
-                inputs.push_back(Input::Request { ticket, request: request.clone(), proof: proof.clone() });
+                inputs.extend(whole.clone().map(|(request, proof)| Input::Request {
+                    ticket,
+                    request,
+                    proof,
+                }));
                 self.counts.add_message(frame_bytes);
             }
             if to.contains(*id) || S::EVERY_REPLICA_ANSWERS {

@@ -3,9 +3,8 @@
 use std::ops::AddAssign;
 use std::time::Duration;
 
-use bytes::Bytes;
 use qlab_kernel::limits::SESSION_WINDOW;
-use qlab_kernel::{NodeId, NodeSet, Time};
+use qlab_kernel::{NodeId, NodeSet, Request, Time};
 use qlab_keys::Prover;
 use qlab_loadgen::arrivals;
 use qlab_loadgen::driver::{Action, Counters, Driver, DriverConfig, Retry};
@@ -19,6 +18,7 @@ use qlab_loadgen::workload::Workload;
 use qlab_node::systems::NAMES;
 use qlab_node::with_system;
 use qlab_parts::Votes;
+use qlab_parts::parcel::Outbox;
 use qlab_system::{Keys, System};
 
 use crate::cluster::{Cluster, Counts, LINKS, SEED, Typed};
@@ -86,6 +86,8 @@ pub struct Harness {
     members: NodeSet,
     rotates_leader: bool,
     client: Driver,
+    /// Its receivers are a connection and replicas.
+    outbox: Outbox<(usize, NodeSet)>,
     /// Only if the system tolerates Byzantine replicas.
     voting: Option<(Votes, Prover)>,
     now: Time,
@@ -156,6 +158,7 @@ impl Harness {
             rotates_leader: S::rotates_leader(&config),
             client: client(S::ABOUT.keys, load),
             voting,
+            outbox: Outbox::new(S::parcel_limits(&config)),
             now,
             meter,
             cost: Cost::default(),
@@ -225,24 +228,38 @@ impl Harness {
 
     fn send(&mut self) {
         self.client.advance(self.now.0);
-        for action in self.client.actions() {
+        let Self { client, cluster, voting, outbox, .. } = self;
+        let (mut votes, prover) = voting.as_mut().map(|(votes, prover)| (votes, &*prover)).unzip();
+        let seal = |outbox: &mut Outbox<_>, cluster: &mut Box<dyn Cluster>| {
+            let Some((link, to)) = outbox.to() else { return };
+            let prove = |whole: &Request| prover.map(|prover| prover.prove(whole)).unwrap_or_default();
+            outbox.seal(prove, |request, suffix| cluster.request(link, to, request, suffix));
+        };
+        for action in client.actions() {
             let Action::Send { link, request } = action else {
                 panic!("{} redirects its client without a fault", self.system)
             };
-            if let Some(readers) = self.voting.as_mut().and_then(|(votes, _)| votes.asked(&request)) {
+            if let Some(readers) = votes.as_mut().and_then(|votes| votes.asked(&request)) {
                 for reader in readers.replicas.iter() {
-                    let suffix = Bytes::from_static(readers.form(reader).suffix());
-                    self.cluster.request(link, NodeSet::from_iter([reader]), &request, &suffix);
+                    cluster.request(
+                        link,
+                        NodeSet::from_iter([reader]),
+                        &request,
+                        readers.form(reader).suffix(),
+                    );
                 }
             } else {
-                let proof =
-                    self.voting.as_ref().map(|(_, prover)| prover.prove(&request)).unwrap_or_default();
-                let server = self.cluster.leader().unwrap_or(NodeId((link % self.members.len()) as u16));
-                let to = if self.rotates_leader { self.members } else { NodeSet::from_iter([server]) };
-                self.cluster.request(link, to, &request, &proof);
+                let server = cluster.leader().unwrap_or(NodeId((link % self.members.len()) as u16));
+                let to =
+                    (link, if self.rotates_leader { self.members } else { NodeSet::from_iter([server]) });
+                if !outbox.has_room(to, &request) {
+                    seal(outbox, cluster);
+                }
+                outbox.push(to, request);
             }
             self.now = self.now + REQUEST;
         }
+        seal(outbox, cluster);
     }
 
     fn receive(&mut self) {

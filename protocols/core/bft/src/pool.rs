@@ -27,6 +27,7 @@ pub struct Pool<T> {
     hasher: DefaultHashBuilder,
     /// The queues that are not empty, by client.
     queues: BTreeMap<u16, Ends>,
+    requests: usize,
     queued: usize,
     queued_bytes: usize,
 }
@@ -65,6 +66,7 @@ impl<T: AsRef<ClientRequest>> Pool<T> {
 
     /// Adds an item whose request is not here, at the end of its client's queue.
     pub fn insert(&mut self, item: T) {
+        self.requests += item.as_ref().count();
         let Self { nodes, free, places, hasher, .. } = self;
         let place = free.pop().unwrap_or_else(|| {
             nodes.push(None);
@@ -84,6 +86,7 @@ impl<T: AsRef<ClientRequest>> Pool<T> {
             self.places.find_entry(hash(&self.hasher, item.as_ref().digest()), |other| *other == place);
         entry.expect("every item is in the table").remove();
         self.free.push(place);
+        self.requests -= item.as_ref().count();
         item
     }
 
@@ -97,7 +100,7 @@ impl<T: AsRef<ClientRequest>> Pool<T> {
             None => _ = self.queues.insert(client, Ends { oldest: place, newest: place }),
         }
         self.node_mut(place).neighbours = Some(Neighbours { older, newer: None });
-        self.queued += 1;
+        self.queued += self[place].as_ref().count();
         self.queued_bytes += self[place].as_ref().len();
     }
 
@@ -114,7 +117,7 @@ impl<T: AsRef<ClientRequest>> Pool<T> {
             (Some(older), None) => ends.newest = older,
             (Some(_), Some(_)) => {}
         }
-        self.queued -= 1;
+        self.queued -= self[place].as_ref().count();
         self.queued_bytes -= self[place].as_ref().len();
     }
 }
@@ -130,7 +133,12 @@ impl<T> Pool<T> {
         self.places.is_empty()
     }
 
-    /// Number of items in all queues.
+    /// The requests that they [count](ClientRequest::count) as.
+    pub const fn requests(&self) -> usize {
+        self.requests
+    }
+
+    /// The same for the items in all queues.
     pub const fn queued(&self) -> usize {
         self.queued
     }
@@ -189,7 +197,7 @@ fn hash(hasher: &DefaultHashBuilder, digest: &Digest) -> u64 {
 impl<T> Default for Pool<T> {
     fn default() -> Self {
         let (nodes, free, places, hasher, queues) = Default::default();
-        Self { nodes, free, places, hasher, queues, queued: 0, queued_bytes: 0 }
+        Self { nodes, free, places, hasher, queues, requests: 0, queued: 0, queued_bytes: 0 }
     }
 }
 

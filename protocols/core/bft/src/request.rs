@@ -12,6 +12,7 @@ use qlab_kernel::wire::put_bytes;
 use qlab_kernel::{Batch, NodeId, Reader, Request, Sink, Wire, WireError};
 use qlab_keys::{Digest, Hasher, MAC_BYTES, request_statement};
 use qlab_parts::copies::detached;
+use qlab_parts::parcel::requests_in;
 
 /// Maximum number of requests in one entry.
 pub const REQUESTS_MAX: usize = 4096;
@@ -22,7 +23,7 @@ const REQUEST_OVERHEAD_BYTES: usize = 9;
 /// Bytes of a body's encoding before its requests: their number.
 const COUNT_BYTES: usize = 2;
 
-/// A request as its client sent it.
+/// A request as its client sent it, or a [parcel](qlab_parts::parcel) of requests with one proof.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientRequest {
     /// The commands, shared between clones.
@@ -30,6 +31,7 @@ pub struct ClientRequest {
     is_read: bool,
     proof: Bytes,
     client: u16,
+    count: usize,
     digest: Digest,
 }
 
@@ -48,13 +50,19 @@ impl ClientRequest {
         if !is_of_one || proof.len() > PROOF_BYTES_MAX {
             return None;
         }
-        Some(Self { batch, is_read, proof, client, digest })
+        Some(Self { count: requests_in(&batch), batch, is_read, proof, client, digest })
     }
 
     /// The client that owns the request's sessions, by its place in the list of clients.
     #[must_use]
     pub const fn client(&self) -> u16 {
         self.client
+    }
+
+    /// The requests that it counts as in the size of an entry.
+    #[must_use]
+    pub const fn count(&self) -> usize {
+        self.count
     }
 
     /// Identifies the request, and is the statement that its client proves: `BLAKE3(kind ‖ bytes of the batch)`.
@@ -142,6 +150,7 @@ pub struct Requests {
     forms: Arc<Forms>,
     digest: Digest,
     bytes: usize,
+    count: usize,
 }
 
 #[derive(Debug)]
@@ -181,7 +190,8 @@ impl Requests {
 
     fn with_encoding(list: Vec<ClientRequest>, encoding: Bytes) -> Self {
         let (digest, bytes, len) = (digest_of(&list), encoding.len() - COUNT_BYTES, list.len());
-        Self { forms: Arc::new(Forms { encoding, list: list.into(), len }), digest, bytes }
+        let count = list.iter().map(ClientRequest::count).sum();
+        Self { forms: Arc::new(Forms { encoding, list: list.into(), len }), digest, bytes, count }
     }
 
     /// The same body, to be kept for peers after its execution. It holds only its encoding, and none of the buffers in which its requests
@@ -209,6 +219,12 @@ impl Requests {
     #[must_use]
     pub fn len(&self) -> usize {
         self.forms.len
+    }
+
+    /// The requests that they [count](ClientRequest::count) as.
+    #[must_use]
+    pub const fn count(&self) -> usize {
+        self.count
     }
 
     /// Whether it is the null request.
@@ -267,6 +283,33 @@ fn fits(list: &[ClientRequest]) -> bool {
     let batches: usize = list.iter().map(|request| request.batch.len()).sum();
     let all: usize = list.iter().map(ClientRequest::len).sum();
     list.len() <= REQUESTS_MAX && batches <= BATCH_BYTES_MAX && all <= BODY_BYTES_MAX
+}
+
+/// What an entry still takes. Its first request always fits.
+#[derive(Clone, Copy, Debug)]
+pub struct Room {
+    is_empty: bool,
+    requests: usize,
+    bytes: usize,
+}
+
+impl Room {
+    /// That of an empty entry with these limits.
+    #[must_use]
+    pub const fn of(requests: usize, bytes: usize) -> Self {
+        Self { is_empty: true, requests, bytes }
+    }
+
+    /// Takes the room for a request, if there is enough.
+    pub fn take(&mut self, request: &ClientRequest) -> bool {
+        let fits = self.is_empty || request.count() <= self.requests && request.len() <= self.bytes;
+        if fits {
+            let (requests, bytes) =
+                (self.requests.saturating_sub(request.count()), self.bytes.saturating_sub(request.len()));
+            *self = Self { is_empty: false, requests, bytes };
+        }
+        fits
+    }
 }
 
 /// The bytes that a host may read for a queue with this content and limit, so that its last request fits too.

@@ -77,7 +77,14 @@ impl Form {
 #[must_use]
 #[inline]
 pub fn long_value_digest(value: &[u8]) -> Option<[u8; 32]> {
-    (value.len() > SHORT_VALUE_BYTES_MAX.get()).then(|| blake3::hash(value).into())
+    is_long_value(value).then(|| blake3::hash(value).into())
+}
+
+/// Whether a value has such a digest.
+#[must_use]
+#[inline]
+pub fn is_long_value(value: &[u8]) -> bool {
+    value.len() > SHORT_VALUE_BYTES_MAX.get()
 }
 
 impl Wire for Request {

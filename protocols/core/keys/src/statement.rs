@@ -25,7 +25,8 @@ pub fn request_statement(request: &Request) -> Statement {
         Request::Write(batch) => (0_u8, batch),
         Request::Read(batch) => (1, batch),
     };
-    Digest(blake3::Hasher::new().update(&[kind]).update(batch.bytes()).finalize().into())
+    // The copy costs less than the prefix would: BLAKE3 hashes up to 16 chunks in parallel, but only if it gets them at once.
+    Digest(blake3::hash(&[&[kind], &batch.bytes()[..]].concat()).into())
 }
 
 /// Hashes the fields of a statement.

@@ -31,6 +31,11 @@ pub trait Answers {
     ) -> Option<&mut AnswerBuilder> {
         self.room(session, bytes)
     }
+
+    /// Counts bytes that are hashed for an answer as if they were in it. Returns false if the client cannot take so many.
+    fn charge(&mut self, _session: SessionId, _bytes: usize) -> bool {
+        true
+    }
 }
 
 /// No client is connected: the service encodes no answers. For followers, replays, and simulations that only compare states.

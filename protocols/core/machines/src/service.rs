@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use qlab_kernel::client::{AnswerBuilder, Form, long_value_digest};
+use qlab_kernel::client::{AnswerBuilder, Form, is_long_value, long_value_digest};
 use qlab_kernel::knob::Knob;
 use qlab_kernel::limits::{FRAME_BYTES_MAX, SESSIONS_MAX};
 use qlab_kernel::{
@@ -242,21 +242,19 @@ impl<M: Machine> Service<M> {
             unordered_in.is_none() || self.tentative.is_none(),
             "an unordered read must see only committed entries"
         );
-        let (mut answer, mut begun_in): (Option<&mut AnswerBuilder>, _) = (None, None);
+        let mut answer: Option<&mut AnswerBuilder> = None;
         for (sequence, command) in queries {
             let value = self.machine.query(command);
-            let digest =
-                if unordered_in == Some(Form::Digests) { long_value_digest(&value.bytes) } else { None };
-            let (bytes, form) = match &digest {
-                Some(digest) => (&digest[..], Some(Form::Digests)),
-                None => (&value.bytes[..], unordered_in.and(Some(Form::Values))),
-            };
-            let answer_with_room = match answer {
-                Some(begun)
-                    if begun_in == form && begun.len() + item_bytes(bytes.len()) <= SHARED_FRAME_BYTES =>
-                {
-                    begun
+            if unordered_in == Some(Form::Digests) && is_long_value(&value.bytes) {
+                answer = None;
+                if !self.answer_digest((session, sequence), value.status, &value.bytes, answers) {
+                    return;
                 }
+                continue;
+            }
+            let bytes = &value.bytes[..];
+            let answer_with_room = match answer {
+                Some(begun) if begun.len() + item_bytes(bytes.len()) <= SHARED_FRAME_BYTES => begun,
                 _ => {
                     let Some(fresh) =
                         answers.room_for((session, sequence), self.chain.index, value_bytes(bytes.len()))
@@ -265,13 +263,30 @@ impl<M: Machine> Service<M> {
                     };
                     fresh.begin_values(session, sequence, self.chain.index);
                     self.tentative.iter().for_each(|tentative| fresh.mark_tentative(tentative.view));
-                    form.into_iter().for_each(|form| fresh.mark_unordered(form));
+                    unordered_in.inspect(|_| fresh.mark_unordered(Form::Values));
                     fresh
                 }
             };
             answer_with_room.push_value(value.status, bytes);
-            (answer, begun_in) = (Some(answer_with_room), form);
+            answer = Some(answer_with_room);
         }
+    }
+
+    /// Answers a query with the digest of its long value. Returns false if the client cannot take it.
+    fn answer_digest(
+        &self,
+        (session, sequence): (SessionId, Sequence),
+        status: u8,
+        value: &[u8],
+        answers: &mut impl Answers,
+    ) -> bool {
+        let digest = answers.charge(session, value.len()).then(|| long_value_digest(value)).flatten();
+        let Some(digest) = digest else { return false };
+        let Some(answer) = answers.room(session, value_bytes(digest.len())) else { return false };
+        answer.begin_values(session, sequence, self.chain.index);
+        answer.mark_unordered(Form::Digests);
+        answer.push_value(status, &digest);
+        true
     }
 
     fn decode(image: Image) -> Result<Self, WireError> {

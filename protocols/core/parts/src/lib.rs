@@ -26,6 +26,7 @@
 //! | [`resend`] | when to send an unanswered message again |
 //! | [`alarms`] | timers of operations in progress |
 //! | [`votes`] | voting on answers, for clients of Byzantine replicas |
+//! | [`parcel`] | requests of such a client that share one proof |
 //! | [`rounds`] | operations in progress, by round |
 //! | [`bulk_window`], [`stream_window`] | windows in bytes, for data that shares a link with requests |
 //! | [`slow_link`] | the slowest link that waits and back-offs allow for |
@@ -51,6 +52,7 @@ mod mutants;
 pub mod outbox;
 pub mod own_sessions;
 mod pace;
+pub mod parcel;
 pub mod prefetch;
 pub mod reads;
 pub mod resend;

@@ -27,7 +27,7 @@ mod slot;
 pub mod unordered;
 pub mod withholding;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use hashbrown::HashMap;
@@ -36,10 +36,10 @@ use qlab_kernel::knob::Knob;
 use self::frames::Frames;
 use self::slot::{ReplicaResult, ResultBody, Slot};
 use self::unordered::{End, Experience, Readers, Tally, Vote};
-use qlab_kernel::client::{Answer, AnswerBody, Form, Outcomes, Values, answers};
+use qlab_kernel::client::{Answer, AnswerBody, Outcomes, Values, answers};
 use qlab_kernel::limits::{SESSION_WINDOW, SESSIONS_MAX};
 use qlab_kernel::wire::WireError;
-use qlab_kernel::{Burst, NodeId, NodeSet, Refusal, Request, Sequence, SessionId};
+use qlab_kernel::{Burst, NodeId, NodeSet, Refusal, Request, Sequence, SessionId, Time};
 
 /// Sessions whose answers are voted on: two for each that a service can remember, because reads have their own. With
 /// more, the session that was begun first is removed; its commands must be requested again.
@@ -62,6 +62,9 @@ pub struct Votes {
     outdated: NodeSet,
     unordered_reads: bool,
     experience: Experience,
+    now: Time,
+    /// The unordered reads whose first 2f + 1 answers disagree, by the end of their wait.
+    disputed: BTreeSet<(Time, SessionId, Sequence)>,
     /// Whether a replica has ever given a tentative answer.
     has_tentative: bool,
     frames: Frames,
@@ -88,6 +91,8 @@ impl Votes {
             outdated: NodeSet::EMPTY,
             unordered_reads: false,
             experience: Experience::default(),
+            now: Time::default(),
+            disputed: BTreeSet::new(),
             has_tentative: false,
             frames: Frames::default(),
         }
@@ -109,15 +114,53 @@ impl Votes {
     /// The same if only these replicas can be readers.
     pub fn asked_among(&mut self, request: &Request, replicas: NodeSet) -> Option<Readers> {
         let (Request::Write(batch) | Request::Read(batch)) = request;
-        let may_read =
-            self.unordered_reads && matches!(request, Request::Read(_)) && replicas.len() >= self.quorum();
-        let readers = if may_read { self.experience.readers(replicas, self.leader) } else { None };
         let (mut is_new, mut given_up) = (true, None);
         for burst in batch.bursts() {
-            is_new &= self.ring(burst.session).ask(&burst, readers.map(|it| it.replier), &mut given_up);
+            is_new &= self.ring(burst.session).ask(&burst, &mut given_up);
         }
-        given_up.inspect(|tally| self.experience.note_given_up(tally, self.matching - 1));
-        readers.filter(|_| is_new)
+        given_up.inspect(|tally| self.experience.note_given_up(tally));
+        if !self.unordered_reads
+            || !is_new
+            || matches!(request, Request::Write(_))
+            || replicas.len() < self.quorum()
+        {
+            return None;
+        }
+        let readers = self.experience.readers(replicas, self.leader)?;
+        for burst in batch.bursts() {
+            let Some(ring) = self.sessions.get_mut(&burst.session) else { continue };
+            for number in ring.unsettled_numbers(burst.first, burst.count) {
+                ring.slot(number)
+                    .into_iter()
+                    .for_each(|slot| slot.unordered = Some(Tally::new(readers, self.matching, self.now)));
+            }
+        }
+        Some(readers)
+    }
+
+    /// Tells the time of the next requests and answers. Without it, a read whose answers disagree waits for all readers or for its retry.
+    pub const fn set_time(&mut self, now: Time) {
+        self.now = now;
+    }
+
+    /// Ends the unordered reads that have waited long enough for their last readers. Appends the frames that say so.
+    pub fn end_disputes(&mut self, accepted: &mut Vec<Bytes>) {
+        while let Some(&(_, session, number)) = self.disputed.first().filter(|(until, ..)| *until <= self.now)
+        {
+            self.disputed.pop_first();
+            let slot = self.sessions.get_mut(&session).and_then(|ring| ring.slot(number));
+            if slot.and_then(|slot| slot.unordered.take()).is_some() {
+                self.experience.note(true);
+                self.frames.refuse(session, number, 1, Refusal::Conflict);
+            }
+        }
+        self.frames.take(accepted);
+    }
+
+    /// When [`end_disputes`](Self::end_disputes) is due.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Time> {
+        self.disputed.first().map(|(until, ..)| *until)
     }
 
     /// Ends all unordered reads as conflicts, because one of their readers may have failed. Appends the frames that say so.
@@ -126,7 +169,7 @@ impl Votes {
             let Some(ring) = self.sessions.get_mut(session) else { continue };
             for (number, slot) in (ring.base..).zip(&mut ring.slots) {
                 if let Some(tally) = slot.unordered.take() {
-                    self.experience.note_given_up(&tally, self.matching - 1);
+                    self.experience.note_given_up(&tally);
                     self.frames.refuse(*session, Sequence(number), 1, Refusal::Conflict);
                 }
             }
@@ -216,7 +259,12 @@ impl Votes {
             AnswerBody::Refused(Refusal::Busy | Refusal::Conflict) => self.count_busy(from, answer),
             AnswerBody::Written(outcomes) => self.count_outcomes(from, answer, outcomes),
             AnswerBody::Values(values) => match answer.unordered_in {
-                Some(form) => self.count_unordered(from, answer, form, values),
+                Some(form) => {
+                    for (number, (status, bytes)) in numbers(answer).zip(values.iter()) {
+                        let vote = Vote { index: answer.index, status, form, bytes };
+                        self.count_unordered(from, (answer.session, number), Some(&vote));
+                    }
+                }
                 None => self.count_values(from, answer, values),
             },
         }
@@ -245,21 +293,21 @@ impl Votes {
     }
 
     fn count_busy(&mut self, from: NodeId, answer: &Answer<'_>) {
-        let Self { sessions, matching, frames, experience, .. } = self;
-        let Some(ring) = sessions.get_mut(&answer.session) else { return };
+        let Some(ring) = self.sessions.get_mut(&answer.session) else { return };
         if answer.first == Sequence::ZERO {
-            if ring.opening.as_mut().is_some_and(|opening| opening.is_busy(from, *matching)) {
-                frames.refuse(answer.session, Sequence::ZERO, 0, Refusal::Busy);
+            if ring.opening.as_mut().is_some_and(|opening| opening.is_busy(from, self.matching)) {
+                self.frames.refuse(answer.session, Sequence::ZERO, 0, Refusal::Busy);
             }
             return;
         }
         for number in ring.unsettled_numbers(answer.first, answer.count) {
-            let Some(slot) = ring.slot(number) else { continue };
-            if let Some(tally) = &mut slot.unordered {
-                tally.count(from, None);
-                conclude(slot, (answer.session, number), *matching, experience, frames);
-            } else if slot.is_busy(from, *matching) {
-                frames.refuse(answer.session, number, 1, Refusal::Busy);
+            let Some(slot) = self.sessions.get_mut(&answer.session).and_then(|ring| ring.slot(number)) else {
+                continue;
+            };
+            if slot.unordered.is_some() {
+                self.count_unordered(from, (answer.session, number), None);
+            } else if slot.is_busy(from, self.matching) {
+                self.frames.refuse(answer.session, number, 1, Refusal::Busy);
             }
         }
     }
@@ -291,36 +339,30 @@ impl Votes {
         }
     }
 
-    fn count_unordered(&mut self, from: NodeId, answer: &Answer<'_>, form: Form, values: Values<'_>) {
-        let Self { sessions, matching, frames, experience, .. } = self;
-        let Some(ring) = sessions.get_mut(&answer.session) else { return };
-        for (number, (status, bytes)) in numbers(answer).zip(values.iter()) {
-            let Some(slot) = ring.slot(number) else { continue };
-            let Some(tally) = &mut slot.unordered else { continue };
-            tally.count(from, Some(&Vote { index: answer.index, status, form, bytes }));
-            conclude(slot, (answer.session, number), *matching, experience, frames);
-        }
-    }
-}
-
-/// Answers an unordered read if its attempt has ended.
-fn conclude(
-    slot: &mut Slot,
-    (session, number): (SessionId, Sequence),
-    matching: usize,
-    experience: &mut Experience,
-    frames: &mut Frames,
-) {
-    let Some(end) = slot.unordered.as_ref().and_then(|tally| tally.end(matching)) else { return };
-    experience.note(matches!(end, End::Conflict));
-    match end {
-        End::Accepted { index, status, value } => {
-            frames.push_value(session, number, index, status, value);
-            slot.close();
-        }
-        End::Conflict => {
-            frames.refuse(session, number, 1, Refusal::Conflict);
-            slot.unordered = None;
+    fn count_unordered(
+        &mut self,
+        from: NodeId,
+        (session, number): (SessionId, Sequence),
+        vote: Option<&Vote<'_>>,
+    ) {
+        let Some(slot) = self.sessions.get_mut(&session).and_then(|ring| ring.slot(number)) else { return };
+        let Some(tally) = &mut slot.unordered else { return };
+        let makes_quorum = tally.count(from, vote);
+        match tally.end() {
+            Some(End::Accepted { index, status, value }) => {
+                self.experience.note(false);
+                self.frames.push_value(session, number, index, status, value);
+                slot.close();
+            }
+            Some(End::Conflict) => {
+                self.experience.note(true);
+                self.frames.refuse(session, number, 1, Refusal::Conflict);
+                slot.unordered = None;
+            }
+            None if makes_quorum => {
+                self.disputed.extend(tally.grace(self.now).map(|until| (until, session, number)))
+            }
+            None => {}
         }
     }
 }
@@ -336,9 +378,9 @@ struct Ring {
 }
 
 impl Ring {
-    /// The client sends these commands. Returns whether it does so for the first time. With a `replier`, new ones are unordered reads.
-    /// Any earlier attempt of that kind ends, and the last of them is left in `given_up`.
-    fn ask(&mut self, burst: &Burst<'_>, replier: Option<NodeId>, given_up: &mut Option<Tally>) -> bool {
+    /// The client sends these commands. Returns whether it does so for the first time. Their unordered attempts end, and the last of these
+    /// is left in `given_up`.
+    fn ask(&mut self, burst: &Burst<'_>, given_up: &mut Option<Tally>) -> bool {
         if burst.opens_session() {
             return self.opening.get_or_insert_default().ask();
         }
@@ -352,12 +394,8 @@ impl Ring {
         let mut is_new = true;
         for number in self.unsettled_numbers(burst.first, burst.count) {
             let slot = self.slot(number).expect("an unsettled number has a slot");
-            if slot.ask() {
-                slot.unordered = replier.map(Tally::new);
-            } else {
-                is_new = false;
-                slot.unordered.take().into_iter().for_each(|tally| *given_up = Some(tally));
-            }
+            is_new &= slot.ask();
+            slot.unordered.take().into_iter().for_each(|tally| *given_up = Some(tally));
         }
         is_new
     }

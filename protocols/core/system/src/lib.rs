@@ -21,6 +21,7 @@ use qlab_kernel::eventual::Version;
 use qlab_kernel::{Protocol, Seat};
 use qlab_keys::{Authentication, Keyring};
 use qlab_parts::Configuration;
+use qlab_parts::parcel;
 
 pub use about::{About, Keys, Leader, OptionsError};
 pub use byzantine::{Behaviour, Byzantine, SendsBeforeSync};
@@ -64,6 +65,11 @@ pub trait System: Protocol<Config: Configuration> {
     /// What its clients must do. A system has such rules exactly if it tolerates Byzantine replicas.
     fn client_rules(_config: &Self::Config, _replicas: usize) -> Option<ClientRules> {
         None
+    }
+
+    /// How many requests of such a client may [share a proof](qlab_parts::parcel). The core gets them as one request.
+    fn parcel_limits(_config: &Self::Config) -> parcel::Limits {
+        parcel::Limits::NONE
     }
 
     /// Begins a Byzantine behaviour of a replica in a measured run; `None` if the system does not have this one.
@@ -135,6 +141,6 @@ pub struct ClientRules {
     pub authentication: Authentication,
     /// Replicas that must give the same answer. More than one needs [`Protocol::EVERY_REPLICA_ANSWERS`].
     pub matching: usize,
-    /// Whether it asks all replicas to answer reads without ordering them.
+    /// Whether it asks the replicas to answer reads without ordering them.
     pub unordered_reads: bool,
 }

@@ -120,7 +120,7 @@ impl Laws<Pbft> for PbftLaws {
         self.pre_prepares.synced(process, durable);
         for (certificate, is_committed) in self.ledger.synced(process, durable) {
             self.certificates.check_unique(process, &certificate)?;
-            self.reads.note_certificate(self.ledger.node(process), certificate.seq);
+            self.reads.note_certificate(self.ledger.node(process), &certificate);
             if is_committed {
                 let source = format!("2f + 1 certificates of view {}", certificate.view);
                 self.agreement.check(certificate.seq, certificate.digest, &source)?;
@@ -149,7 +149,7 @@ impl Laws<Pbft> for PbftLaws {
     }
 
     fn queried(&mut self, session: SessionId, sequence: u64) {
-        self.reads.queried(session, sequence);
+        self.reads.queried(session, sequence, &self.ledger);
     }
 
     fn answered(&mut self, client: ClientNumber, from: NodeId, frame: &[u8]) {

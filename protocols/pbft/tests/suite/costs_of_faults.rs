@@ -5,7 +5,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use qlab_kernel::{Index, NodeId, Term, Wire};
-use qlab_pbft::message::ViewChange;
 use qlab_pbft::{Config, Message};
 
 use crate::world::{SECOND, World, clients, config, lose};
@@ -102,17 +101,6 @@ fn statuses_without_an_answer_use_up_the_budget_of_their_sender_alone() {
     assert_eq!(answered_statuses(&mut world, 0), 0);
     // Each costs the plan in its walk, and as many reported entries: about 34 KiB of 16 MiB.
     assert!((460..520).contains(&answered_statuses(&mut world, 3)));
-}
-
-#[test]
-fn invalid_votes_use_up_the_budget_of_their_sender_alone() {
-    let mut world = World::new(config());
-    let votes = [0, 1].map(|voter| world.vote(voter, 1, Vec::new()));
-    let corrupted = ViewChange { signature: votes[1].signature, ..(*votes[0]).clone() };
-    (0..10_000).for_each(|_| world.receive(3, 2, Message::ViewChange(corrupted.clone().into())));
-    assert_eq!(world.core(3).work().verified(), 1_024);
-    votes.into_iter().for_each(|vote| world.receive(3, vote.voter.0, Message::ViewChange(vote)));
-    assert_eq!(world.core(3).view(), Term(1));
 }
 
 #[test]

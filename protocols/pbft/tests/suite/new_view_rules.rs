@@ -92,6 +92,14 @@ fn a_valid_new_view_with_a_stable_checkpoint_is_accepted() {
     assert_eq!(fixture.world.core(ME).accepted_at(Index(1)), None);
 }
 
+/// A restart from a journal with signatures makes the vote anew, perhaps with a later checkpoint.
+#[test]
+fn a_new_view_may_name_another_vote_of_the_backup_itself() {
+    let mut fixture = Fixture::new();
+    fixture.votes.insert(2, fixture.world.vote(ME as u16, 1, vec![prepared(2)]));
+    assert!(fixture.enters_view());
+}
+
 #[test]
 fn a_new_view_for_the_current_view_is_ignored() {
     let mut fixture = Fixture::new();

@@ -4,9 +4,10 @@ use bytes::Bytes;
 use qlab_driver::cluster::reliable;
 use qlab_kernel::client::Form;
 use qlab_kernel::{Commit, Refusal, Request};
+use qlab_pbft::message::PrePrepare;
 use qlab_pbft::{Config, Message};
 
-use crate::world::{SECOND, World, batch, config, lose};
+use crate::world::{SECOND, World, as_received, batch, config, lose, proposal};
 
 fn read(world: &mut World, form: Form) {
     world.members.iter_mut().for_each(|member| member.commits.clear());
@@ -73,6 +74,21 @@ fn a_read_waits_for_the_certificates_from_before_a_restart() {
     world.members[1].restart();
     read(&mut world, Form::Values);
     assert_eq!(done(&world)[1], "");
+}
+
+#[test]
+fn a_read_does_not_wait_for_a_certificate_that_a_plan_has_dropped() {
+    let mut world = World::new(config());
+    let PrePrepare { view, seq, requests } = proposal(0, 9, as_received(world.write(3)));
+    let digest = *requests.digest();
+    world.receive(3, 0, Message::PrePrepare(PrePrepare { view, seq, requests }));
+    world.receive(3, 2, Message::Prepare { view, seq, digest });
+    lose(&mut world, |from, _, message| from.0 == 3 && matches!(message, Message::ViewChange(_)));
+    world.members[0].restart();
+    world.write_to_all(0);
+    world.run_until(SECOND, |world| world.have_executed(0..4, 1));
+    read(&mut world, Form::Values);
+    assert_eq!((done(&world)[3].as_str(), world.core(3).prepared_at(seq).is_some()), ("v", true));
 }
 
 #[test]

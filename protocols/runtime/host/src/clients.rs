@@ -20,6 +20,7 @@ use qlab_kernel::{Batch, Index, NodeId, Refusal, Sequence, SessionId, Ticket};
 use qlab_machines::Answers;
 use qlab_machines::answers::SHARED_FRAME_BYTES;
 use qlab_parts::SharedTable;
+use qlab_parts::parcel::Inbox;
 use qlab_transport::LinkId;
 use rustc_hash::FxHashMap;
 
@@ -85,8 +86,9 @@ struct Connection {
     owner: usize,
     /// Whether the client is told when this replica becomes the leader.
     is_subscribed: bool,
+    parcel: Inbox,
     answers: AnswerBuilder,
-    /// Bytes of its complete frames in this burst.
+    /// Bytes of its complete frames in this burst, and of the values whose digests it gets.
     framed_bytes: usize,
 }
 
@@ -114,7 +116,13 @@ impl Clients {
     pub(crate) fn connect(&mut self, client: LinkId, owner: usize) {
         self.connections.insert(
             client,
-            Connection { owner, is_subscribed: false, answers: AnswerBuilder::new(), framed_bytes: 0 },
+            Connection {
+                owner,
+                is_subscribed: false,
+                parcel: Inbox::default(),
+                answers: AnswerBuilder::new(),
+                framed_bytes: 0,
+            },
         );
         self.by_owner.entry(owner).or_default().insert(client);
     }
@@ -149,6 +157,11 @@ impl Clients {
     /// Whether every session in a request belongs to the client that sent it. No client may use the session of another.
     pub(crate) fn owns(&self, client: LinkId, batch: &Batch) -> bool {
         self.connections.get(&client).is_some_and(|connection| batch.belongs_to(connection.owner))
+    }
+
+    /// The parcel that is arriving over a connection.
+    pub(crate) fn parcel(&mut self, client: LinkId) -> Option<&mut Inbox> {
+        self.connections.get_mut(&client).map(|connection| &mut connection.parcel)
     }
 
     /// Routes the answers of the sessions in a request to the connection over which it came. Returns whether
@@ -325,10 +338,24 @@ impl Answers for Clients {
         }
         self.frame(client, bytes)
     }
+
+    fn charge(&mut self, session: SessionId, bytes: usize) -> bool {
+        let client =
+            self.route(session).filter(|client| self.fits(*client, bytes, self.limit_without_reserve()));
+        let Some((client, connection)) = client.and_then(|it| Some((it, self.connections.get_mut(&it)?)))
+        else {
+            return false;
+        };
+        connection.framed_bytes += bytes;
+        *self.client_bytes.entry(connection.owner).or_default() += bytes;
+        self.unsent.push(client);
+        true
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use qlab_kernel::client::{Form, answers};
     use qlab_kernel::limits::FRAME_BYTES_MAX;
     use qlab_kernel::{BatchBuilder, Command};
     use qlab_machines::answers::NoClients;
@@ -384,6 +411,23 @@ mod tests {
         let newcomer = SessionId::owned(3, 1);
         clients.set_routes(LinkId(3), &opening(std::iter::once(newcomer)));
         assert_eq!(clients.route(newcomer), Some(LinkId(3)), "other clients can still add routes");
+    }
+
+    #[test]
+    fn a_value_that_is_hashed_counts_like_one_that_is_sent() {
+        let (mut store, writer, reader) = (Service::<Kv>::default(), SessionId(1), SessionId::owned(0, 7));
+        let put = Command::Put { key: b"k", value: &[7; 60 << 10] }.to_bytes();
+        store.apply(Index(1), &opening(std::iter::once(writer)), &mut NoClients);
+        store.apply(Index(2), &Batch::of(writer, Sequence(1), &[&put]), &mut NoClients);
+        let get = Command::Get { key: b"k" }.to_bytes();
+        let mut clients = Clients { connection_bytes_max: 2 << 20, ..Clients::new(true) };
+        clients.connect(LinkId(1), 0);
+        for _ in 0..2 {
+            store.query(&Batch::of(reader, Sequence(1), &[&get[..]; 500]), Some(Form::Digests), &mut clients);
+            let frames = Vec::from_iter(clients.take_frames());
+            let forms = Vec::from_iter(answers(&frames[0].1).map(|answer| answer.unwrap().unordered_in));
+            assert_eq!(forms, [Some(Form::Digests); 17]);
+        }
     }
 
     #[test]

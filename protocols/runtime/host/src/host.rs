@@ -246,9 +246,14 @@ impl Host<'_> {
         self.back_pressure.requested(batch.commands(), batch.len());
         let is_repeated = self.clients.set_routes(from, batch);
         self.tracer.arrived(&request);
-        // Answers that clients compare must come from the same entry.
+        // Here a repeated write is ordered again: answers that clients compare must come from the same entry.
+        if self.every_replica_answers {
+            if let Some((request, proof)) = self.clients.parcel(from).and_then(|it| it.add(request, proof)) {
+                self.replica.add_request(Ticket(from.0), request, proof);
+            }
+            return;
+        }
         if is_repeated
-            && !self.every_replica_answers
             && matches!(request, Request::Write(_))
             && self.replica.repeat_outcomes(batch, &mut self.clients)
         {

@@ -11,7 +11,8 @@
 //! 4. It pauses before its next choice, twice as long after each one that ended by a fault or did not last.
 //!
 //! The same rules choose the 2f + 1 [readers](super::unordered) of unordered reads, with such reads as probes. The other replicas do not get
-//! them, so a recall ends those in flight as conflicts.
+//! them, so a recall ends those in flight as conflicts. A reader may wait for an entry that the others have executed, so it is never late before an
+//! ordered request would be. Readers are chosen only by a probe that they have agreed on, and recalled while conflicts are common.
 //!
 //! # Why it is safe
 //!
@@ -53,6 +54,10 @@ const LASTING: Duration = Duration::from_secs(1);
 pub struct Responders {
     /// Whether they are the readers of unordered reads.
     are_readers: bool,
+    /// The time that the last probe took.
+    latency: Duration,
+    /// No probe is due sooner after it was sent.
+    patience: Duration,
     /// `None` while all replicas answer.
     choice: Option<Choice>,
     probe: Option<Probe>,
@@ -96,6 +101,11 @@ impl Responders {
         self.choice.as_ref().map(|choice| choice.replicas)
     }
 
+    /// Lets a probe take as long as the last one of `ordered` took, within the longest wait for a first answer.
+    pub fn wait_like(&mut self, ordered: &Self) {
+        self.patience = ordered.latency.min(SILENCE_MAX);
+    }
+
     /// The client sends a request.
     pub fn asked(&mut self, now: Time, request: &Request) {
         let (Request::Write(batch) | Request::Read(batch)) = request;
@@ -116,18 +126,23 @@ impl Responders {
 
     /// `votes` has taken a frame of this replica.
     pub fn answered(&mut self, now: Time, from: NodeId, votes: &mut Votes) {
-        if !self.are_readers && votes.needs_all() {
+        let needs_all =
+            if self.are_readers { votes.experience.has_many_conflicts() } else { votes.needs_all() };
+        if needs_all {
             return self.recall(now);
         }
         let Some(mut probe) = self.probe.take() else { return };
         let Some(voters) = self.voters(&probe, votes) else {
-            self.conclude(now, &probe, from, votes);
+            // A read that has ended in a conflict is still awaited.
+            if votes.voters(probe.session, probe.number).is_none() {
+                self.conclude(now, &probe, from, votes);
+            }
             self.probe = self.latest.take().filter(|it| self.voters(it, votes).is_some());
             return;
         };
         probe.voters = voters;
         if !voters.is_empty() {
-            probe.due.get_or_insert(now + now.since(probe.sent) / 2);
+            probe.due.get_or_insert((now + now.since(probe.sent) / 2).max(probe.sent + self.patience));
         }
         self.probe = Some(probe);
     }
@@ -162,6 +177,7 @@ impl Responders {
 
     /// The answer of replica `last` has completed the probe.
     fn conclude(&mut self, now: Time, probe: &Probe, last: NodeId, votes: &Votes) {
+        self.latency = now.since(probe.sent);
         let Some(due) = probe.due else { return };
         if let Some(Choice { lag, .. }) = &mut self.choice {
             // A single long wait that did not reach the deadline was a pause of the client itself.
@@ -188,7 +204,7 @@ fn doubled(pause: Duration) -> Duration {
 
 #[cfg(test)]
 mod tests {
-    use qlab_kernel::client::AnswerBuilder;
+    use qlab_kernel::client::{AnswerBuilder, Form};
     use qlab_kernel::{Batch, Index, Outcome, Term};
 
     use super::*;
@@ -257,6 +273,28 @@ mod tests {
         assert_eq!(client.round(30, TIMELY), [0, 3]);
         client.tentative_in = Some(Term(0));
         assert_eq!(client.round(30, TIMELY), [0; 0]);
+    }
+
+    #[test]
+    fn three_readers_are_chosen_only_if_they_agree() {
+        let chosen = |values: [u8; 3]| {
+            let mut client = Client { responders: Responders::of_unordered_reads(), ..Client::new() };
+            client.votes = client.votes.with_unordered_reads(true);
+            let (session, number) = (SessionId(1), Sequence(1));
+            let request = Request::Read(Batch::of(session, number, &[b"x"]));
+            client.votes.asked(&request);
+            (0..30).for_each(|_| client.responders.asked(client.now, &request));
+            for (from, value) in (1..).zip(values) {
+                client.receive(from, None, |answer| {
+                    answer.begin_values(session, number, Index(1));
+                    answer.mark_unordered(Form::Values);
+                    answer.push_value(0, &[value]);
+                });
+            }
+            client.responders.chosen()
+        };
+        assert_eq!(chosen([7, 7, 7]), Some(NodeSet::first(4).without(NodeId(0))));
+        assert_eq!([chosen([7, 7, 8]), chosen([7, 8, 9])], [None, None]);
     }
 
     #[test]

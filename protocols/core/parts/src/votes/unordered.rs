@@ -1,38 +1,45 @@
 //! The votes on a read that is not ordered (Castro and Liskov, OSDI '99, §5.1).
 //!
-//! The client asks at least 2f + 1 replicas, its *readers*, and accepts a result that 2f + 1 have returned, from whichever entries. One of
-//! them, the *replier*, sends long values, and the others their digests. The replier is the leader, whose failure delays clients anyway.
+//! The client asks at least 2f + 1 replicas, its *readers*, and accepts a result that 2f + 1 have returned, from whichever entries. The
+//! leader is the *replier*: it sends long values, and the others their digests. It can delay clients anyway, so no other replica gains that
+//! power. After it has left a read without its value, all readers send values for a while.
 //!
-//! The attempt ends in a *conflict* if the first 2f + 1 answers do not all agree, or if the replier's differs from theirs. Among correct
-//! replicas that takes a write to the same key, which some have executed and others have not. Every later attempt is ordered, and needs
-//! only f + 1 answers. So neither a silent replica nor one that a primary has cut off can keep a read from its answer.
+//! The attempt ends in a *conflict* once no result can get 2f + 1 votes. Among correct replicas that takes a write to the same key, which some
+//! have executed and others have not. If 2f + 1 have answered and disagree, the other readers may be faulty, so they get only as long again
+//! as the read has taken. Every later attempt is ordered, and needs only f + 1 answers. So neither a silent replica nor one that a primary has
+//! cut off can keep a read from its answer.
 
-use std::collections::VecDeque;
+use std::time::Duration;
 
 use qlab_kernel::client::{Form, long_value_digest};
-use qlab_kernel::{Index, NodeId, NodeSet, mutant};
+use qlab_kernel::{Index, NodeId, NodeSet, Time, mutant};
 
 /// The share of conflicts above which an attempt costs more than it saves.
 const CONFLICT_SHARE_MAX: f32 = 0.25;
-/// Weight of the latest attempt in that share.
-const LATEST_WEIGHT: f32 = 1.0 / 64.0;
 /// Above that share, one read in so many is still tried.
 const SAMPLED_READS: u32 = 64;
+/// Weight of the latest attempt in that share, and of a sampled one. Conflicts come in bursts, while a replica lags.
+const LATEST_WEIGHT: f32 = 1.0 / 512.0;
+const SAMPLED_WEIGHT: f32 = 1.0 / 4.0;
+/// Reads without a replier after its first failure. They double with each further one.
+const DISTRUSTED_READS: u64 = 256;
+/// The shortest wait for the last readers: about the time that a busy process waits for a processor.
+const GRACE_MIN: Duration = Duration::from_millis(2);
 
 /// Where an unordered read goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Readers {
     /// The replicas that get it.
     pub replicas: NodeSet,
-    /// The one that sends long values.
-    pub replier: NodeId,
+    /// The one that sends long values; `None` if all do.
+    pub replier: Option<NodeId>,
 }
 
 impl Readers {
     /// The form in which a replica is to answer.
     #[must_use]
     pub fn form(&self, replica: NodeId) -> Form {
-        if replica == self.replier { Form::Values } else { Form::Digests }
+        if self.replier.is_none_or(|replier| replier == replica) { Form::Values } else { Form::Digests }
     }
 }
 
@@ -42,40 +49,48 @@ pub(super) struct Experience {
     conflict_share: f32,
     /// Reads that were ordered at once, since the last attempt.
     skipped: u32,
-    /// The last f repliers that have not answered in time.
-    passed_over: VecDeque<NodeId>,
+    /// How often a replier has failed, and the reads that still go without one.
+    failures: u32,
+    distrusted_reads: u64,
 }
 
 impl Experience {
     /// The readers of the next read; `None` if it should be ordered at once.
     pub(super) fn readers(&mut self, replicas: NodeSet, leader: Option<NodeId>) -> Option<Readers> {
         self.skipped += 1;
-        if self.conflict_share > CONFLICT_SHARE_MAX && self.skipped < SAMPLED_READS {
+        if self.has_many_conflicts() && self.skipped < SAMPLED_READS {
             return None;
         }
-        self.skipped = 0;
-        let mut candidates =
-            leader.filter(|leader| replicas.contains(*leader)).into_iter().chain(replicas.iter());
-        Some(Readers { replicas, replier: candidates.find(|replica| !self.passed_over.contains(replica))? })
+        (self.skipped, self.distrusted_reads) = (0, self.distrusted_reads.saturating_sub(1));
+        let replier = leader.filter(|leader| replicas.contains(*leader) && self.distrusted_reads == 0);
+        Some(Readers { replicas, replier })
+    }
+
+    pub(super) fn has_many_conflicts(&self) -> bool {
+        self.conflict_share > CONFLICT_SHARE_MAX
     }
 
     pub(super) fn note(&mut self, is_conflict: bool) {
-        self.conflict_share += (f32::from(is_conflict) - self.conflict_share) * LATEST_WEIGHT;
+        let weight = if self.has_many_conflicts() { SAMPLED_WEIGHT } else { LATEST_WEIGHT };
+        self.conflict_share += (f32::from(is_conflict) - self.conflict_share) * weight;
     }
 
     /// The client has stopped waiting for this attempt.
-    pub(super) fn note_given_up(&mut self, tally: &Tally, faulty: usize) {
-        if !tally.answered.contains(tally.replier) && !self.passed_over.contains(&tally.replier) {
-            self.passed_over.push_front(tally.replier);
-            self.passed_over.truncate(faulty);
+    pub(super) fn note_given_up(&mut self, tally: &Tally) {
+        if tally.agreed().is_some() && self.distrusted_reads == 0 {
+            self.distrusted_reads = DISTRUSTED_READS << self.failures.min(16);
+            self.failures += 1;
         }
     }
 }
 
-/// The answers to one read. Only the first of each replica counts.
+/// The answers to one read. Only the first of each reader counts.
 #[derive(Debug)]
 pub(super) struct Tally {
-    replier: NodeId,
+    readers: Readers,
+    /// 2f + 1.
+    needed: usize,
+    sent: Time,
     pub(super) answered: NodeSet,
     results: Vec<Counted>,
 }
@@ -85,7 +100,7 @@ struct Counted {
     status: u8,
     /// That of a long value.
     digest: Option<[u8; 32]>,
-    /// A short value, or a long one from the replier.
+    /// A long value is kept only if it comes from the replier, or completes the votes.
     value: Option<Box<[u8]>>,
     /// The lowest that a voter has named.
     index: Index,
@@ -107,53 +122,66 @@ pub(super) enum End<'a> {
 }
 
 impl Tally {
-    pub(super) const fn new(replier: NodeId) -> Self {
-        Self { replier, answered: NodeSet::EMPTY, results: Vec::new() }
+    /// `matching` is f + 1.
+    pub(super) fn new(readers: Readers, matching: usize, sent: Time) -> Self {
+        let needed = mutant!(2 * matching - 1, "votes: f + 1 unordered answers are enough", matching);
+        Self { readers, needed, sent, answered: NodeSet::EMPTY, results: Vec::new() }
     }
 
-    /// Counts a result, or with `None` a refusal.
-    pub(super) fn count(&mut self, from: NodeId, vote: Option<&Vote<'_>>) {
-        if !self.answered.insert(from) {
-            return;
+    /// Counts a result, or with `None` a refusal. Returns whether this was the answer of the reader that makes 2f + 1.
+    pub(super) fn count(&mut self, from: NodeId, vote: Option<&Vote<'_>>) -> bool {
+        if !self.readers.replicas.contains(from) || !self.answered.insert(from) {
+            return false;
         }
-        let Some(&Vote { index, status, form, bytes }) = vote else { return };
+        vote.into_iter().for_each(|vote| self.add(from, vote));
+        self.answered.len() == self.needed
+    }
+
+    fn add(&mut self, from: NodeId, &Vote { index, status, form, bytes }: &Vote<'_>) {
         let (digest, value) = match form {
             Form::Values => (long_value_digest(bytes), Some(bytes)),
             Form::Digests if let Ok(digest) = bytes.try_into() => (Some(digest), None),
             Form::Digests => return,
         };
-        let value = value.filter(|_| digest.is_none() || from == self.replier);
-        let is_equal = |it: &&mut Counted| {
+        let is_equal = |it: &Counted| {
             let is_same = it.digest == digest && (digest.is_some() || it.value.as_deref() == value);
             it.status == status
                 && mutant!(is_same, "votes: unordered results match although their values differ", true)
         };
-        match self.results.iter_mut().find(is_equal) {
-            Some(counted) => {
-                (counted.voters, counted.index) = (counted.voters + 1, counted.index.min(index));
-                if counted.value.is_none() {
-                    counted.value = value.map(Box::from);
-                }
-            }
-            None => {
-                self.results.push(Counted { status, digest, value: value.map(Box::from), index, voters: 1 })
-            }
+        let place = self.results.iter().position(is_equal).unwrap_or_else(|| {
+            self.results.push(Counted { status, digest, value: None, index, voters: 0 });
+            self.results.len() - 1
+        });
+        let counted = &mut self.results[place];
+        (counted.voters, counted.index) = (counted.voters + 1, counted.index.min(index));
+        let is_kept = digest.is_none() || self.readers.replier == Some(from) || counted.voters >= self.needed;
+        if is_kept && counted.value.is_none() {
+            counted.value = value.map(Box::from);
         }
     }
 
-    /// `None` while the attempt goes on. `matching` is f + 1.
-    pub(super) fn end(&self, matching: usize) -> Option<End<'_>> {
-        let needed = mutant!(2 * matching - 1, "votes: f + 1 unordered answers are enough", matching);
-        if self.answered.len() < needed {
-            return None;
-        }
-        match self.results.iter().find(|counted| counted.voters >= needed) {
+    /// The result that 2f + 1 readers have returned.
+    fn agreed(&self) -> Option<&Counted> {
+        self.results.iter().find(|counted| counted.voters >= self.needed)
+    }
+
+    /// `None` while the attempt goes on.
+    pub(super) fn end(&self) -> Option<End<'_>> {
+        let open = self.readers.replicas.difference(self.answered);
+        let most = self.results.iter().map(|counted| counted.voters).max().unwrap_or(0);
+        match self.agreed() {
             Some(&Counted { index, status, value: Some(ref value), .. }) => {
                 Some(End::Accepted { index, status, value })
             }
-            Some(_) if !self.answered.contains(self.replier) => None,
+            Some(_) if self.readers.replier.is_some_and(|replier| open.contains(replier)) => None,
+            None if most + open.len() >= self.needed => None,
             _ => Some(End::Conflict),
         }
+    }
+
+    /// Until when the last readers may answer, if 2f + 1 have just done so. `None` if these agree.
+    pub(super) fn grace(&self, now: Time) -> Option<Time> {
+        self.agreed().is_none().then(|| now + now.since(self.sent).max(GRACE_MIN))
     }
 }
 

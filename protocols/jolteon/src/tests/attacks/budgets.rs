@@ -52,12 +52,11 @@ fn pbft_limits_fetched_and_resent_entries() {
 #[test]
 fn pbft_limits_the_signatures_that_it_verifies_in_the_votes_of_one_peer() {
     let (stable, signature) = (Default::default(), qlab_keys::Signature([0; 64]));
-    // Its own lone vote would only be deferred, so the peer forwards that of another replica.
     let vote = qlab_pbft::message::ViewChange {
         view: Term(1),
         voter: NodeId(2),
         stable,
-        prepared: vec![],
+        reports: vec![],
         signature,
     };
     let input = Input::Message { from: BYZANTINE, message: qlab_pbft::Message::ViewChange(vote.into()) };

@@ -17,8 +17,17 @@ impl Client {
     /// Its first read is on its way, with replica 0 as the replier.
     fn new() -> Self {
         let mut client = Self { votes: Votes::new(4, 2).with_unordered_reads(true), number: Sequence::ZERO };
-        assert_eq!(client.read(), Some(Readers { replicas: NodeSet::first(4), replier: NodeId(0) }));
+        (1..3).for_each(|from| _ = client.take(from, |answer| answer.moved(Some(NodeId(0)))));
+        assert_eq!(client.read(), Some(Readers { replicas: NodeSet::first(4), replier: Some(NodeId(0)) }));
         client
+    }
+
+    /// What the client makes of the time.
+    fn advance(&mut self, ms: u64) -> Option<Vec<u8>> {
+        let mut accepted = Vec::new();
+        self.votes.set_time(Time(0) + Duration::from_millis(ms));
+        self.votes.end_disputes(&mut accepted);
+        accepted.first().map(|frame| result(frame))
     }
 
     fn read(&mut self) -> Option<Readers> {
@@ -75,10 +84,27 @@ fn three_equal_values_from_different_entries_are_accepted_once() {
 }
 
 #[test]
-fn a_read_whose_first_three_answers_differ_is_ordered() {
+fn a_replica_that_lies_at_once_is_outvoted() {
+    let mut client = Client::new();
+    assert_eq!([client.value(3, b"lie"), client.value(1, b"x"), client.value(2, b"x")], [None, None, None]);
+    assert_eq!(client.value(0, b"x").unwrap(), b"x");
+    assert_eq!(client.advance(100), None);
+}
+
+#[test]
+fn a_conflict_waits_for_no_reader_that_could_not_end_it() {
+    let mut client = Client::new();
+    assert_eq!([client.value(0, b"x"), client.value(1, b"y")], [None, None]);
+    assert_eq!(client.value(2, b"z").unwrap(), b"conflict");
+}
+
+#[test]
+fn a_read_whose_first_three_answers_differ_is_ordered_after_as_long_again() {
     let mut client = Client::new();
     assert_eq!([client.value(0, b"new"), client.value(1, b"old")], [None, None]);
-    assert_eq!(client.value(2, b"old").unwrap(), b"conflict");
+    assert_eq!([client.advance(10), client.value(2, b"old"), client.advance(19)], [None, None, None]);
+    assert_eq!(client.votes.deadline(), Some(Time(20_000_000)));
+    assert_eq!(client.advance(20).unwrap(), b"conflict");
     assert_eq!((client.repeat(), client.value(3, b"old")), (None, None));
     let number = client.number;
     let ordered = [0, 1].map(|from| {
@@ -95,7 +121,7 @@ fn a_refusal_counts_as_another_answer() {
     let mut client = Client::new();
     assert_eq!([0, 1].map(|from| client.value(from, b"x")), [None, None]);
     let refusal = client.take(2, |answer| answer.refuse_numbers(SESSION, Sequence(1), 1, Refusal::Busy));
-    assert_eq!(refusal.unwrap(), b"conflict");
+    assert_eq!((refusal, client.value(3, b"y").unwrap()), (None, b"conflict".to_vec()));
 }
 
 #[test]
@@ -130,19 +156,29 @@ fn a_replier_with_another_value_or_only_a_digest_causes_a_conflict() {
 fn a_digest_does_not_match_a_short_value_with_its_bytes() {
     let mut client = Client::new();
     assert_eq!([client.value(0, &long_value_digest(LONG).unwrap()), client.digest(1, LONG)], [None, None]);
-    assert_eq!(client.digest(2, LONG).unwrap(), b"conflict");
+    assert_eq!((client.digest(2, LONG), client.advance(100).unwrap()), (None, b"conflict".to_vec()));
 }
 
 #[test]
-fn the_last_silent_replier_is_passed_over() {
+fn all_readers_send_values_for_twice_as_long_after_each_silence_of_the_replier() {
     let mut client = Client::new();
-    for next in [1, 0, 1] {
-        assert_eq!(client.repeat(), None);
-        assert_eq!(client.read().unwrap().replier, NodeId(next));
+    for expected in [255, 511] {
+        assert_eq!([1, 2, 3].map(|from| client.digest(from, LONG)), [None, None, None]);
+        assert_eq!((client.advance(1_000), client.repeat()), (None, None));
+        let mut reads = 0;
+        while client.read().unwrap().form(NodeId(1)) == Form::Values {
+            assert_eq!([1, 2, 3].map(|from| client.value(from, LONG)), [None, None, Some(LONG.to_vec())]);
+            reads += 1;
+        }
+        assert_eq!(reads, expected);
     }
-    let mut frames = Vec::new();
+}
+
+#[test]
+fn a_read_that_is_given_up_without_any_answer_is_no_fault_of_the_replier() {
+    let (mut client, mut frames) = (Client::new(), Vec::new());
     client.votes.give_up_unordered(&mut frames);
-    assert_eq!((result(&frames[0]), client.read().unwrap().replier), (b"conflict".to_vec(), NodeId(0)));
+    assert_eq!((result(&frames[0]), client.read().unwrap().replier), (b"conflict".to_vec(), Some(NodeId(0))));
 }
 
 #[test]
@@ -158,7 +194,7 @@ fn reads_are_ordered_at_once_only_while_conflicts_are_common() {
         let attempt = |number: &u64| {
             let is_tried = client.read().is_some();
             let last: &[u8] = if number.is_multiple_of(conflict_every) { b"y" } else { b"x" };
-            for (from, value) in [(0, &b"x"[..]), (1, b"x"), (2, last)] {
+            for (from, value) in [(0, &b"x"[..]), (1, b"x"), (2, last), (3, last)] {
                 client.value(from, value);
             }
             is_tried
@@ -166,6 +202,6 @@ fn reads_are_ordered_at_once_only_while_conflicts_are_common() {
         (1..=1000).filter(attempt).count()
     };
     assert_eq!(attempts_of_1000(10), 1000);
-    assert!(attempts_of_1000(1) < 40);
-    assert_eq!([(); 3].map(|()| attempts_of_1000(u64::MAX))[2], 1000);
+    assert!(attempts_of_1000(1) < 150 && attempts_of_1000(1) < 20);
+    assert!(attempts_of_1000(u64::MAX) > 650);
 }
