@@ -46,7 +46,10 @@ fn a_process_is_named_for_its_role() {
 fn every_role_is_sampled_with_its_callers_here_and_on_other_hosts() {
     let dir = temp_dir();
     for flags in [String::new(), format!("--hosts {}", some_hosts(4, dir.path(), LOGIN))] {
-        let printed = run(&format!("--system pbft {LOAD} --profile {flags}"), &dir.path().join("out"));
+        let printed = run(
+            &format!("--system pbft --option pbft.authentication=signatures {LOAD} --profile {flags}"),
+            &dir.path().join("out"),
+        );
         let [row] = sorted(cells(&printed));
         let roles = Vec::from_iter(row.profile.iter().map(|it| it.role));
         assert!(roles.contains(&Role::Generators) && roles.len() > 1, "{roles:?}");

@@ -40,6 +40,8 @@ pub(crate) struct Demands {
     /// The confirmed demands, in order of confirmation.
     confirmed: BTreeSet<(Time, u64)>,
     bytes: usize,
+    /// The requests that they count as.
+    count: usize,
 }
 
 impl Demands {
@@ -52,6 +54,7 @@ impl Demands {
         self.remove(&digest);
         self.last += 1;
         self.bytes += demand.request.len();
+        self.count += demand.request.count();
         self.by_request.insert(digest, self.last);
         self.by_copy.insert(demand.copy, self.last);
         self.entries.insert(self.last, Entry { demand, confirmed_at: None });
@@ -62,6 +65,7 @@ impl Demands {
         let Entry { demand, confirmed_at } = self.entries.remove(&number)?;
         self.by_copy.remove(&demand.copy);
         self.bytes -= demand.request.len();
+        self.count -= demand.request.count();
         if let Some(at) = confirmed_at {
             self.confirmed.remove(&(at, number));
         }
@@ -156,6 +160,10 @@ impl Demands {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.entries.is_empty()
+    }
+
+    pub(crate) const fn count(&self) -> usize {
+        self.count
     }
 
     pub(crate) const fn bytes(&self) -> usize {

@@ -87,7 +87,7 @@ impl Backlog {
     pub(crate) fn shrink_for_backup(&mut self) {
         for place in self.by_arrival().into_iter().rev() {
             let request = &self.known[place].request;
-            if self.client_requests[&request.client()] > BACKUP_REQUESTS_MAX.get() {
+            if self.client_requests[&request.client()] - request.count() >= BACKUP_REQUESTS_MAX.get() {
                 let digest = *request.digest();
                 self.remove(&digest);
             }

@@ -356,6 +356,10 @@ impl Votes {
             }
             Some(End::Conflict) => {
                 self.experience.note(true);
+                // A correct replier is outvoted only now and then, when it is ahead of the others.
+                if self.experience.has_many_conflicts() {
+                    self.experience.note_given_up(tally);
+                }
                 self.frames.refuse(session, number, 1, Refusal::Conflict);
                 slot.unordered = None;
             }

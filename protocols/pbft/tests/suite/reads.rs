@@ -89,6 +89,10 @@ fn a_read_does_not_wait_for_a_certificate_that_a_plan_has_dropped() {
     world.run_until(SECOND, |world| world.have_executed(0..4, 1));
     read(&mut world, Form::Values);
     assert_eq!((done(&world)[3].as_str(), world.core(3).prepared_at(seq).is_some()), ("v", true));
+    world.members[3].restart();
+    world.run_until(SECOND, |world| world.core(3).executed() == world.core(1).executed());
+    read(&mut world, Form::Values);
+    assert_eq!(done(&world)[3], "v");
 }
 
 #[test]

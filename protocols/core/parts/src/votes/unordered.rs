@@ -2,7 +2,7 @@
 //!
 //! The client asks at least 2f + 1 replicas, its *readers*, and accepts a result that 2f + 1 have returned, from whichever entries. The
 //! leader is the *replier*: it sends long values, and the others their digests. It can delay clients anyway, so no other replica gains that
-//! power. After it has left a read without its value, all readers send values for a while.
+//! power. If it withholds a value, or keeps sending wrong ones, all readers send values for a while.
 //!
 //! The attempt ends in a *conflict* once no result can get 2f + 1 votes. Among correct replicas that takes a write to the same key, which some
 //! have executed and others have not. If 2f + 1 have answered and disagree, the other readers may be faulty, so they get only as long again
@@ -140,7 +140,12 @@ impl Tally {
     fn add(&mut self, from: NodeId, &Vote { index, status, form, bytes }: &Vote<'_>) {
         let (digest, value) = match form {
             Form::Values => (long_value_digest(bytes), Some(bytes)),
-            Form::Digests if let Ok(digest) = bytes.try_into() => (Some(digest), None),
+            Form::Digests
+                if self.readers.form(from) == form
+                    && let Ok(digest) = bytes.try_into() =>
+            {
+                (Some(digest), None)
+            }
             Form::Digests => return,
         };
         let is_equal = |it: &Counted| {

@@ -175,6 +175,19 @@ fn all_readers_send_values_for_twice_as_long_after_each_silence_of_the_replier()
 }
 
 #[test]
+fn a_replier_that_keeps_lying_is_not_needed_and_no_digest_takes_the_place_of_a_value() {
+    let mut client = Client::new();
+    let is_replaced = (0..1_000).any(|_| {
+        client.value(0, b"lie");
+        (1..4).for_each(|from| _ = client.digest(from, LONG));
+        client.read().is_some_and(|readers| readers.replier.is_none())
+    });
+    assert!(is_replaced);
+    assert_eq!([client.value(1, LONG), client.value(2, LONG), client.digest(0, LONG)], [None, None, None]);
+    assert_eq!(client.value(3, LONG).unwrap(), LONG);
+}
+
+#[test]
 fn a_read_that_is_given_up_without_any_answer_is_no_fault_of_the_replier() {
     let (mut client, mut frames) = (Client::new(), Vec::new());
     client.votes.give_up_unordered(&mut frames);
