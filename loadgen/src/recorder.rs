@@ -62,6 +62,9 @@ pub struct Recorder {
     span_ns: Option<u64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     groups: Vec<GroupRecord>,
+    /// The same for the writes of each group alone, where reads can be answered without them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    writes: Vec<GroupRecord>,
     /// Commands sent again in each slice, up to the last slice that has any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     retries: Vec<u64>,
@@ -94,6 +97,7 @@ impl Recorder {
             tally: Tally::default(),
             span_ns: None,
             groups: Vec::new(),
+            writes: Vec::new(),
             retries: Vec::new(),
             congested_ns: 0,
             held_ns: 0,

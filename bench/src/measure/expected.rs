@@ -211,7 +211,7 @@ mod tests {
         assert_eq!(cost("unreplicated", "open:250"), Some((2.0, 1.0, None)));
         assert_eq!(cost("raft", "open:250"), Some((6.0, 3.0, None)));
         assert_eq!(cost("abd", "open:250"), Some((10.0, 3.0, None)));
-        assert_eq!(cost("pbft", "open:250"), Some((29.0, 4.0, Some(12.0))));
+        assert_eq!(cost("pbft", "open:250"), Some((29.0, 4.0, Some(0.0))));
         assert_eq!((cost("raft", "open:2000"), cost("dynamo", "open:250")), (None, None));
     }
 

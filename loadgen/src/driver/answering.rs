@@ -60,7 +60,10 @@ impl Driver {
                 self.results.counters.busy += parked as u64;
                 self.pause(number, now_ns);
             }
-            Refusal::Conflict => self.resend_parked(number, now_ns),
+            Refusal::Conflict => {
+                session.reads.note_conflicts(parked);
+                self.resend_parked(number, now_ns);
+            }
             Refusal::NotLeader(leader) => self.redirect(link, leader, now_ns),
         }
     }

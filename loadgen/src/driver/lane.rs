@@ -102,6 +102,8 @@ pub(crate) struct Lane {
     answered: u64,
     /// Number of slots to be sent again.
     parked: usize,
+    /// Those of them that are reads after a conflict. Ordering one is part of its protocol, and no retry.
+    conflicts: usize,
     /// The latest time at which an answered command was first sent. The answer to a retry says nothing about
     /// the commands before it: it may be that to the first copy, or the retry may have taken another way.
     answered_sent_ns: u64,
@@ -109,7 +111,16 @@ pub(crate) struct Lane {
 
 impl Lane {
     pub(crate) fn new(id: SessionId) -> Self {
-        Self { id, base: 1, slots: VecDeque::new(), fresh: 0, answered: 0, parked: 0, answered_sent_ns: 0 }
+        Self {
+            id,
+            base: 1,
+            slots: VecDeque::new(),
+            fresh: 0,
+            answered: 0,
+            parked: 0,
+            conflicts: 0,
+            answered_sent_ns: 0,
+        }
     }
 
     pub(crate) fn id(&self) -> SessionId {
@@ -169,6 +180,11 @@ impl Lane {
         parked
     }
 
+    /// So many of the parked commands are unordered reads that have ended in a conflict.
+    pub(crate) const fn note_conflicts(&mut self, count: usize) {
+        self.conflicts += count;
+    }
+
     /// Earliest start of the operations that have not ended; [`u64::MAX`] if none has started.
     pub(crate) fn since_ns(&self) -> u64 {
         let waiting = self.slots.iter().filter(|slot| slot.state != State::Done);
@@ -196,7 +212,10 @@ impl Lane {
         let mut resent = 0;
         if allowance.again && self.parked > 0 {
             resent = self.resend(now_ns, allowance.probing_since_ns.is_some(), &mut send);
+            let ordered = self.conflicts.min(resent as usize);
+            (resent, self.conflicts) = (resent - ordered as u64, self.conflicts - ordered);
         }
+        self.conflicts = self.conflicts.min(self.parked);
         let overtaken = (self.answered + 1).saturating_sub(self.base);
         let mut end = self.slots.len().min((overtaken + allowance.window).min(SESSION_WINDOW) as usize);
         let first = self.fresh;

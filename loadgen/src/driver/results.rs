@@ -25,6 +25,8 @@ pub(crate) struct Results {
     pub(crate) processes: Processes,
     /// The writes of one key in so many are tracked; of none if it is 0.
     pub(crate) tracked_one_in: u32,
+    /// Whether writes have silences of their own. Replicas that distrust their leader may answer reads without it.
+    pub(crate) watches_writes: bool,
     groups: Groups,
     /// `None` unless the values are a mix.
     mix: Option<ValueSizes>,
@@ -39,6 +41,7 @@ impl Results {
             counters: Counters::default(),
             processes: Processes::new(share),
             tracked_one_in: 0,
+            watches_writes: false,
             groups,
             mix: sizes.is_mix().then(|| sizes.clone()),
         }
@@ -115,10 +118,17 @@ impl Results {
         } else {
             self.counters.completed += 1;
             self.recorder.answered(op.class, times(op, now_ns), end == End::Mismatch || is_empty_read);
+            self.note_write(op, true, now_ns);
             self.trace.completed(self.counters.completed, times(op, now_ns));
             if self.groups != Groups::ONE {
                 self.recorder.completed_in(self.groups.of_key(op.key), now_ns);
             }
+        }
+    }
+
+    fn note_write(&mut self, op: &Op, is_answered: bool, now_ns: u64) {
+        if self.watches_writes && op.class != Class::Lock && op.kind != Kind::Get {
+            self.recorder.write_ended(self.groups.of_key(op.key), op.sent_ns..now_ns, is_answered);
         }
     }
 
@@ -137,6 +147,7 @@ impl Results {
             return;
         }
         self.counters.unknown += 1;
+        self.note_write(op, false, now_ns);
         self.recorder.unknown(op.class, times(op, now_ns));
         // A read has the id of its place on the tape, too. So operations without an answer count for all sizes by their shares.
         self.count_size(op, op.value, now_ns);

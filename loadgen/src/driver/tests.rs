@@ -316,6 +316,20 @@ fn commands_refused_by_a_busy_replica_are_sent_again_with_the_same_numbers() {
 }
 
 #[test]
+fn reads_are_sent_again_at_once_after_a_conflict_and_that_is_no_retry() {
+    let mut world = World::open(driver("closed:5", "1", config(1, 1, 64)));
+    let sent = world.sent();
+    for (refusal, wait_ms, retries) in [(Refusal::Conflict, 0, 0), (Refusal::Busy, 1, 5)] {
+        world.refuse(0, &sent[0].1, refusal);
+        world.pass(wait_ms);
+        assert_eq!(
+            (numbers_of(&world.sent()), world.driver.counters().retries),
+            (numbers_of(&sent), retries)
+        );
+    }
+}
+
+#[test]
 fn a_connection_is_redirected_when_its_replica_stops_leading() {
     let mut world = World::open(driver("closed:2", "a", config(1, 1, 64)));
     world.sent();

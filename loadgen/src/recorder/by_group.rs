@@ -1,10 +1,11 @@
-//! What each group has answered, and when operations waited for it in vain. Nothing is recorded if there is one group.
+//! What each group has answered, and when operations waited for it in vain. If there is one group, this is recorded at most for its writes.
 
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
 use super::Recorder;
+use crate::window::Window;
 
 /// The precision of the times of answers. Shorter waits are not recorded.
 const TICK_NS: u64 = 1_000_000;
@@ -27,6 +28,19 @@ impl GroupRecord {
         self.answered[word] |= 1 << (tick % 64);
     }
 
+    fn note_wait(&mut self, window: Window, slice_ns: u64, time_ns: Range<u64>) {
+        let within = |at_ns: u64| at_ns.saturating_sub(window.start_ns).min(window.len_ns());
+        let wait = within(time_ns.start)..within(time_ns.end);
+        if wait.end < wait.start + TICK_NS {
+            return;
+        }
+        match self.waits_ns.last_mut().filter(|last| last.end / slice_ns == wait.end / slice_ns) {
+            Some(last) if last.end - last.start < wait.end - wait.start => *last = wait,
+            Some(_) => {}
+            None => self.waits_ns.push(wait),
+        }
+    }
+
     fn has_answered(&self, tick: u64) -> bool {
         self.answered.get((tick / 64) as usize).is_some_and(|word| word >> (tick % 64) & 1 == 1)
     }
@@ -40,6 +54,13 @@ impl GroupRecord {
             starts.zip(ticks.map(|tick| tick * TICK_NS).chain([wait.end])).map(|(start, end)| start..end)
         })
     }
+}
+
+fn record_of(records: &mut Vec<GroupRecord>, group: usize) -> &mut GroupRecord {
+    if records.len() <= group {
+        records.resize_with(group + 1, GroupRecord::default);
+    }
+    &mut records[group]
 }
 
 /// A time without an answer.
@@ -62,7 +83,7 @@ impl Silence {
 impl Recorder {
     /// Counts an operation that a group has answered.
     pub(crate) fn completed_in(&mut self, group: usize, at_ns: u64) {
-        let (window, record) = (self.window, self.group(group));
+        let (window, record) = (self.window, record_of(&mut self.groups, group));
         if window.contains(at_ns) {
             record.completed += 1;
             record.note_answer((at_ns - window.start_ns) / TICK_NS);
@@ -71,36 +92,29 @@ impl Recorder {
 
     /// Records that operations have waited for a group, which gave no answer. Waits are recorded in their order.
     pub(crate) fn waited(&mut self, group: usize, time_ns: Range<u64>) {
-        let (window, slice_ns) = (self.window, self.slice_ns);
-        let within = |at_ns: u64| at_ns.saturating_sub(window.start_ns).min(window.len_ns());
-        let wait = within(time_ns.start)..within(time_ns.end);
-        if wait.end < wait.start + TICK_NS {
-            return;
+        record_of(&mut self.groups, group).note_wait(self.window, self.slice_ns, time_ns);
+    }
+
+    /// Records the time from the first sending of a write to its end.
+    pub(crate) fn write_ended(&mut self, group: usize, time_ns: Range<u64>, is_answered: bool) {
+        let record = record_of(&mut self.writes, group);
+        if is_answered && self.window.contains(time_ns.end) {
+            record.note_answer((time_ns.end - self.window.start_ns) / TICK_NS);
         }
-        let waits_ns = &mut self.group(group).waits_ns;
-        match waits_ns.last_mut().filter(|last| last.end / slice_ns == wait.end / slice_ns) {
-            Some(last) if last.end - last.start < wait.end - wait.start => *last = wait,
-            Some(_) => {}
-            None => waits_ns.push(wait),
-        }
+        record.note_wait(self.window, self.slice_ns, time_ns);
     }
 
     /// Adds the groups of another generator, or of a turn that begins `later_ns` into this window.
     pub(super) fn add_groups(&mut self, other: &Self, later_ns: u64) {
-        for (group, theirs) in other.groups.iter().enumerate() {
-            let mine = self.group(group);
-            mine.completed += theirs.completed;
-            mine.waits_ns.extend(theirs.waits_ns.iter().map(|it| it.start + later_ns..it.end + later_ns));
-            let ticks = (0..64 * theirs.answered.len() as u64).filter(|tick| theirs.has_answered(*tick));
-            ticks.for_each(|tick| mine.note_answer(tick + later_ns / TICK_NS));
+        for (records, others) in [(&mut self.groups, &other.groups), (&mut self.writes, &other.writes)] {
+            for (group, theirs) in others.iter().enumerate() {
+                let mine = record_of(records, group);
+                mine.completed += theirs.completed;
+                mine.waits_ns.extend(theirs.waits_ns.iter().map(|it| it.start + later_ns..it.end + later_ns));
+                let ticks = (0..64 * theirs.answered.len() as u64).filter(|tick| theirs.has_answered(*tick));
+                ticks.for_each(|tick| mine.note_answer(tick + later_ns / TICK_NS));
+            }
         }
-    }
-
-    fn group(&mut self, group: usize) -> &mut GroupRecord {
-        if self.groups.len() <= group {
-            self.groups.resize_with(group + 1, GroupRecord::default);
-        }
-        &mut self.groups[group]
     }
 
     /// The operations that the busiest of several groups has completed in the window.
@@ -118,14 +132,14 @@ impl Recorder {
         own.map_or(1.0, |own| own as f64 / all as f64)
     }
 
-    /// The longest time between two moments in which no group answered, or in which one did not that operations waited for.
+    /// The longest time between two moments in which no group answered, or in which one did not that operations waited for, or its writes alone.
     #[must_use]
     pub fn longest_silence(&self, from_ns: u64, to_ns: u64) -> Silence {
         let between = |ns: u64| (self.window.start_ns + ns).min(to_ns).max(from_ns);
-        let of_groups = self.groups.iter().enumerate().flat_map(|(group, record)| {
-            record
-                .silences_ns()
-                .map(move |it| Silence { time_ns: between(it.start)..between(it.end), group: Some(group) })
+        let records = self.groups.iter().enumerate().chain(self.writes.iter().enumerate());
+        let of_groups = records.flat_map(|(group, record)| {
+            let group = (group < self.groups.len()).then_some(group);
+            record.silences_ns().map(move |it| Silence { time_ns: between(it.start)..between(it.end), group })
         });
         let of_all = Silence { time_ns: self.answers.longest_silence(from_ns, to_ns), group: None };
         of_groups.fold(of_all, |longest, it| if it.len_ns() > longest.len_ns() { it } else { longest })
@@ -135,8 +149,8 @@ impl Recorder {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::mix::Class;
     use crate::recorder::Times;
-    use crate::{mix::Class, window::Window};
 
     const MS: u64 = 1_000_000;
 
@@ -154,6 +168,25 @@ mod tests {
         }
         recorder.waited(1, silent_ms.start * MS..silent_ms.end * MS);
         recorder
+    }
+
+    #[test]
+    fn writes_that_wait_are_a_silence_although_reads_are_answered() {
+        let mut recorder = Recorder::new(Window { start_ns: 0, end_ns: 1000 * MS }, 100 * MS);
+        for ms in 0..1000 {
+            recorder.answered(
+                Class::Read,
+                Times { intended_ns: ms * MS, sent_ns: ms * MS, completed_ns: ms * MS },
+                false,
+            );
+        }
+        for (sent_ms, answered_ms) in [(0, 2), (203, 205), (300, 700), (200, 710)] {
+            recorder.write_ended(0, sent_ms * MS..answered_ms * MS, true);
+        }
+        assert_eq!(
+            recorder.longest_silence(0, 1000 * MS),
+            Silence { time_ns: 206 * MS..700 * MS, group: None }
+        );
     }
 
     #[test]

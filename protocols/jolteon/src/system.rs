@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use qlab_bft::authentication::Authenticator;
 use qlab_bft::quorum::matching;
+use qlab_bft::request::parcel_limits;
 use qlab_kernel::{Protocol, Seat};
 use qlab_keys::Keyring;
 use qlab_parts::parcel::Limits;
@@ -69,11 +70,7 @@ impl System for Jolteon {
     }
 
     fn parcel_limits(config: &Config) -> Limits {
-        if config.batching {
-            Limits { requests: config.entry_requests, bytes: config.block_bytes }
-        } else {
-            Limits::NONE
-        }
+        if config.batching { parcel_limits(config.entry_requests, config.block_bytes) } else { Limits::NONE }
     }
 
     fn misbehave(behaviour: Behaviour, seat: Seat, config: &Config) -> Option<Box<dyn Byzantine<Self>>> {

@@ -96,10 +96,8 @@ impl Pbft {
         form: Form,
         effects: &mut Effects<Self>,
     ) {
-        let read = Read { ticket, batch, form, horizon: self.reads.horizon, at };
-        mutant!(UNAWAITED_HORIZON if !self.config.tentative_execution, {
-            return effects.commit(Commit::Query { ticket, batch: read.batch, unordered_in: Some(form) });
-        });
+        let horizon = mutant!(self.reads.horizon, UNAWAITED_HORIZON, self.answered());
+        let read = Read { ticket, batch, form, horizon, at };
         // A tentative entry has a certificate, so it is within the horizon.
         if read.horizon <= self.executed {
             effects.commit(Commit::Query { ticket, batch: read.batch, unordered_in: Some(form) });

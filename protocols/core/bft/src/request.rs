@@ -12,7 +12,7 @@ use qlab_kernel::wire::put_bytes;
 use qlab_kernel::{Batch, NodeId, Reader, Request, Sink, Wire, WireError};
 use qlab_keys::{Digest, Hasher, MAC_BYTES, request_statement};
 use qlab_parts::copies::detached;
-use qlab_parts::parcel::requests_in;
+use qlab_parts::parcel::{Limits, requests_in};
 
 /// Maximum number of requests in one entry.
 pub const REQUESTS_MAX: usize = 4096;
@@ -310,6 +310,13 @@ impl Room {
         }
         fits
     }
+}
+
+/// The parcels for entries with these limits. An entry takes whole parcels, so larger ones would leave much of it empty.
+#[must_use]
+pub fn parcel_limits(entry_requests: usize, entry_bytes: usize) -> Limits {
+    const PARCELS_MIN: usize = 16;
+    Limits { requests: (entry_requests / PARCELS_MIN).max(1), bytes: entry_bytes / PARCELS_MIN }
 }
 
 /// The bytes that a host may read for a queue with this content and limit, so that its last request fits too.
