@@ -188,8 +188,7 @@ impl Pbft {
                 .any(|(_, it)| it.view >= self.view)
         };
         let voters: NodeSet = self.views.votes.values().filter(shows_entry).map(|vote| vote.voter).collect();
-        let needed = mutant!(self.quorum.weak(), BELIEVED_VOTE, 1);
-        let is_shown = !voters.is_empty() && voters.union(self.peers_ahead()).len() >= needed;
+        let is_shown = !voters.is_empty() && voters.union(self.peers_ahead()).len() >= self.quorum.weak();
         self.views.shown_since = is_shown.then(|| self.views.shown_since.unwrap_or(now));
     }
 
