@@ -1,6 +1,7 @@
 //! How soon clients find another replica, in virtual time, and whose part of an outage that is.
 
 use crate::predict::{FAST, predict};
+use crate::schedules::faults_of;
 use crate::sites::{FAR, predicted};
 use crate::{ms, qlab_in, temp_dir};
 
@@ -24,13 +25,24 @@ fn clients_at_every_site_reach_a_new_leader_within_a_round_trip_of_its_election(
 #[test]
 fn distant_clients_leave_a_dead_replica_early_unless_their_timeout_is_set() {
     let load = "--load open:50/constant --connections 4 --read-fraction 0.5 --warmup 500ms";
-    for system in ["abd", "pbft --client-site ireland"] {
+    for system in ["abd", "pbft --client-site ireland --option pbft.unordered_reads=false"] {
         let flags = format!("{FAR} {load} --system {system} --faults kill:0@1s/5s --measure 7s");
         for (timeout, expected_ms) in [("", 150..600), ("--client-timeout 1.5s", 1_000..1_900)] {
             let cell = &predict(FAST, &format!("{flags} {timeout}"))[0];
             assert!(expected_ms.contains(&ms(&cell["outages"][0]["client_ns"])), "{timeout}: {cell}");
         }
     }
+}
+
+#[test]
+fn pbft_is_unavailable_as_long_whether_or_not_it_answers_reads_without_its_primary() {
+    let load = "--load open:50/constant --connections 4 --read-fraction 0.5 --warmup 500ms --measure 7s";
+    let flags = format!("{FAR} {load} --system pbft --client-site ireland --faults kill:0@1s/5s");
+    let [unordered, ordered] = [true, false].map(|option| {
+        let cell = &predict(FAST, &format!("{flags} --option pbft.unordered_reads={option}"))[0];
+        ms(&faults_of(cell)[0]["unavailable_ns"])
+    });
+    assert!(ordered > 1_000 && unordered.abs_diff(ordered) < 100, "{unordered} and {ordered} ms");
 }
 
 #[test]

@@ -62,6 +62,7 @@ impl Driver {
             }
             Refusal::Conflict => {
                 session.reads.note_conflicts(parked);
+                self.has_conflicts = true;
                 self.resend_parked(number, now_ns);
             }
             Refusal::NotLeader(leader) => self.redirect(link, leader, now_ns),

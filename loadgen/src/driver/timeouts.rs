@@ -119,7 +119,13 @@ impl Driver {
         if lane.oldest_attempt_ns() >= late_before_ns {
             return;
         }
-        let lost = lane.park_before(late_before_ns.min(lane.overtaken_before_ns()), usize::MAX);
+        let mut overtaken_ns = lane.overtaken_before_ns();
+        if kind == LaneKind::Reads && self.has_conflicts {
+            // Unordered reads pass those that wait to be ordered. Only a write takes the same way.
+            let progress = &self.by_group[self.groups.of_number(link)].progress;
+            overtaken_ns = overtaken_ns.min(progress.sent_ns[LaneKind::Writes as usize]);
+        }
+        let lost = lane.park_before(late_before_ns.min(overtaken_ns), usize::MAX);
         let oldest_ns = lane.oldest_attempt_ns();
         self.results.counters.timeouts += lost as u64;
         if lost > 0 && self.may_be_censored {
