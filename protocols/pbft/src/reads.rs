@@ -68,7 +68,7 @@ impl Reads {
     /// Refuses the reads that have waited for so long.
     pub(crate) fn refuse_older(&mut self, now: Time, age: Duration, effects: &mut Effects<Pbft>) {
         while let Some(Read { ticket, batch, .. }) = self.pop_if(|read| read.at + age <= now) {
-            effects.refuse(ticket, batch, Refusal::Busy);
+            effects.refuse(ticket, batch, Refusal::Conflict);
         }
     }
 
@@ -102,7 +102,7 @@ impl Pbft {
         if read.horizon <= self.executed {
             effects.commit(Commit::Query { ticket, batch: read.batch, unordered_in: Some(form) });
         } else if self.reads.bytes + read.bytes() > self.config.client_bytes_max {
-            effects.refuse(ticket, read.batch, Refusal::Busy);
+            effects.refuse(ticket, read.batch, Refusal::Conflict);
         } else {
             self.reads.bytes += read.bytes();
             self.reads.waiting.push_back(read);

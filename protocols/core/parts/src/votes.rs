@@ -256,7 +256,8 @@ impl Votes {
             AnswerBody::Moved(leader) | AnswerBody::Refused(Refusal::NotLeader(leader)) => {
                 self.count_leader(from, leader);
             }
-            AnswerBody::Refused(Refusal::Busy | Refusal::Conflict) => self.count_busy(from, answer),
+            AnswerBody::Refused(Refusal::Busy) => self.count_busy(from, answer),
+            AnswerBody::Refused(Refusal::Conflict) => self.count_conflict(from, answer),
             AnswerBody::Written(outcomes) => self.count_outcomes(from, answer, outcomes),
             AnswerBody::Values(values) => match answer.unordered_in {
                 Some(form) => {
@@ -301,14 +302,17 @@ impl Votes {
             return;
         }
         for number in ring.unsettled_numbers(answer.first, answer.count) {
-            let Some(slot) = self.sessions.get_mut(&answer.session).and_then(|ring| ring.slot(number)) else {
-                continue;
-            };
-            if slot.unordered.is_some() {
-                self.count_unordered(from, (answer.session, number), None);
-            } else if slot.is_busy(from, self.matching) {
+            if ring.slot(number).is_some_and(|slot| slot.is_busy(from, self.matching)) {
                 self.frames.refuse(answer.session, number, 1, Refusal::Busy);
             }
+        }
+    }
+
+    /// A replica refuses unordered reads. That says nothing about their later attempts.
+    fn count_conflict(&mut self, from: NodeId, answer: &Answer<'_>) {
+        let Some(ring) = self.sessions.get(&answer.session) else { return };
+        for number in ring.unsettled_numbers(answer.first, answer.count) {
+            self.count_unordered(from, (answer.session, number), None);
         }
     }
 

@@ -110,7 +110,7 @@ fn a_read_that_waits_in_vain_is_refused_within_two_status_intervals() {
     lose(&mut world, |_, _, _| true);
     read(&mut world, Form::Values);
     (0..2).for_each(|_| world.pass(config().status_interval));
-    assert_eq!(world.members[1].refusals, [Refusal::Busy]);
+    assert_eq!(world.members[1].refusals, [Refusal::Conflict]);
     world.network = reliable();
     world.run_until(SECOND, |world| done(world)[1] == "a");
 }

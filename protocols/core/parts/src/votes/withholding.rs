@@ -40,7 +40,7 @@ impl Delivery {
 pub fn may_withhold(frame: &[u8]) -> bool {
     answers(frame)
         .flatten()
-        .all(|it| it.unordered_in.is_none() && it.body != AnswerBody::Refused(Refusal::Busy))
+        .all(|it| it.unordered_in.is_none() && it.body != AnswerBody::Refused(Refusal::Conflict))
 }
 
 /// The latest frames of answers to one connection.

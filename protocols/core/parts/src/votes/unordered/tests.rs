@@ -120,8 +120,19 @@ fn a_read_whose_first_three_answers_differ_is_ordered_after_as_long_again() {
 fn a_refusal_counts_as_another_answer() {
     let mut client = Client::new();
     assert_eq!([0, 1].map(|from| client.value(from, b"x")), [None, None]);
-    let refusal = client.take(2, |answer| answer.refuse_numbers(SESSION, Sequence(1), 1, Refusal::Busy));
+    let refusal = client.take(2, |answer| answer.refuse_numbers(SESSION, Sequence(1), 1, Refusal::Conflict));
     assert_eq!((refusal, client.value(3, b"y").unwrap()), (None, b"conflict".to_vec()));
+}
+
+#[test]
+fn late_refusals_of_an_attempt_do_not_refuse_the_next_one() {
+    let mut client = Client::new();
+    let refuse =
+        |answer: &mut AnswerBuilder| answer.refuse_numbers(SESSION, Sequence(1), 1, Refusal::Conflict);
+    assert_eq!(
+        [0, 1, 2, 3].map(|from| client.take(from, refuse)),
+        [None, Some(b"conflict".to_vec()), None, None]
+    );
 }
 
 #[test]
