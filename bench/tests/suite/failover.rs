@@ -25,7 +25,7 @@ fn clients_at_every_site_reach_a_new_leader_within_a_round_trip_of_its_election(
 #[test]
 fn distant_clients_leave_a_dead_replica_early_unless_their_timeout_is_set() {
     let load = "--load open:50/constant --connections 4 --read-fraction 0.5 --warmup 500ms";
-    for system in ["abd", "pbft --client-site ireland --option pbft.unordered_reads=false"] {
+    for system in ["abd", "pbft --client-site ireland"] {
         let flags = format!("{FAR} {load} --system {system} --faults kill:0@1s/5s --measure 7s");
         for (timeout, expected_ms) in [("", 150..600), ("--client-timeout 1.5s", 1_000..1_900)] {
             let cell = &predict(FAST, &format!("{flags} {timeout}"))[0];

@@ -88,6 +88,11 @@ impl Way {
         self.at_ns[7]
     }
 
+    /// Whether the client sent the request again after this replica had answered it, as it does to have an unordered read ordered.
+    pub(super) const fn is_superseded(&self) -> bool {
+        self.at_ns[6] < self.resent_ns
+    }
+
     pub(super) fn stages(&self) -> Stages {
         let [generator, there, batch, journal, quorum, execution, back] =
             self.spans().map(|it| it.end - it.start);

@@ -40,7 +40,9 @@ impl Arrivals {
         Silence { time_ns: silence, group }: &Silence,
         has_generator: impl Fn(usize) -> bool,
     ) -> Option<u64> {
-        let ends_it = |way: &&Way| way.arrived_ns() < silence.end && silence.end <= way.completed_ns();
+        let ends_it = |way: &&Way| {
+            way.arrived_ns() < silence.end && silence.end <= way.completed_ns() && !way.is_superseded()
+        };
         let is_of_group = |way: &&Way| group.is_none_or(|group| self.replicas[way.replica].group == group);
         let ways =
             self.ways.iter().filter(|way| has_generator(way.generator)).filter(is_of_group).filter(ends_it);
