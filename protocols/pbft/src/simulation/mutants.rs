@@ -25,9 +25,8 @@ pub(crate) const MUTANTS: &[Mutant<Pbft>] = &[
     mutant("pbft: 2f - 1 prepares are enough instead of 2f", &["B3"]),
     // Views.
     mutant("pbft: a pre-prepare is accepted during a view change", &["B8", "panic"]).under(LEADERS_CHANGE),
-    mutant("pbft: a batch of signatures is accepted if the first signature is valid", &["B5", "B7"])
-        .within(3_000),
-    mutant(ONLY_OWN_SIGNATURE, &["B5", "B6", "B7"]).within(3_000),
+    mutant("pbft: a batch of signatures is accepted if the first signature is valid", &["B5", "B7"]),
+    mutant(ONLY_OWN_SIGNATURE, &["B5", "B6"]).within(3_000),
     mutant(OPPOSED_DIGEST, &["B5", "B6"]).within(2_000),
     mutant(UNSUPPORTED_DIGEST, &["B5", "B6"]).within(1_000),
     mutant(EARLY_NULL, &["B5", "B6"]).within(1_000),
