@@ -1,4 +1,4 @@
-//! What each group has answered, and when operations waited for it in vain. If there is one group, this is recorded at most for its writes.
+//! What each group has answered, and when operations waited for it in vain. With one group, only the record of writes is kept.
 
 use std::ops::Range;
 
@@ -132,7 +132,7 @@ impl Recorder {
         own.map_or(1.0, |own| own as f64 / all as f64)
     }
 
-    /// The longest time between two moments in which no group answered, or in which one did not that operations waited for, or its writes alone.
+    /// The longest silence between two moments: of all groups, of one group while operations waited for it, or of its writes while one waited.
     #[must_use]
     pub fn longest_silence(&self, from_ns: u64, to_ns: u64) -> Silence {
         let between = |ns: u64| (self.window.start_ns + ns).min(to_ns).max(from_ns);

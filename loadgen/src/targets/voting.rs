@@ -2,8 +2,8 @@
 //!
 //! A connection of this target is a bundle: one QUIC connection to each replica. Where replicas answer reads without ordering
 //! them, a read goes to its readers, without a proof. Any other request goes to the primary that the replicas named last,
-//! followed by a proof of the client's identity, which the requests of one turn may share. If no answer comes, the driver sends a probe, to all replicas; then the
-//! backups watch the primary (Castro and Liskov, OSDI '99, §4.1). New commands still go to the primary alone: backups would
+//! followed by a proof of the client's identity, which requests that leave together may share. If no answer comes, the driver sends a
+//! probe, to all replicas; then the backups watch the primary (Castro and Liskov, OSDI '99, §4.1). New commands still go to the primary alone: backups would
 //! relay them, which multiplies the work of a cluster that is only slow.
 //!
 //! Backups get an introduction in place of the first request of a session, so that each knows which generator awaits its answers. Each
@@ -89,7 +89,7 @@ struct Group<P> {
     responders: Option<Responders>,
     /// `None` if unordered reads always go to all replicas.
     readers: Option<Responders>,
-    /// The readers at the last look.
+    /// The readers that were chosen when `readers` was last updated.
     chosen_readers: Option<NodeSet>,
     /// The replicas that were last told to withhold their answers.
     withholding: NodeSet,
@@ -234,7 +234,8 @@ impl<P: Prove> Voting<P> {
         readers.iter_mut().for_each(&change);
         let chosen = readers.as_ref().and_then(Responders::chosen);
         if std::mem::replace(chosen_readers, chosen).is_some() && chosen.is_none() {
-            self.give_up_unordered(group);
+            self.by_group[group].votes.give_up_unordered(&mut self.agreed);
+            self.pass_on(group);
         }
         let Group { responders: Some(responders), withholding, .. } = &mut self.by_group[group] else {
             return;
@@ -253,13 +254,7 @@ impl<P: Prove> Voting<P> {
         }
     }
 
-    /// Makes the driver send the unordered reads of a group again, as ordered ones.
-    fn give_up_unordered(&mut self, group: usize) {
-        self.by_group[group].votes.give_up_unordered(&mut self.agreed);
-        self.pass_on(group);
-    }
-
-    /// Gives the driver the frames that the votes of a group have made.
+    /// Gives the driver the frames that the votes have made. The first bundle of a group has the number of the group.
     fn pass_on(&mut self, link: usize) {
         self.output.extend(self.agreed.drain(..).map(|frame| Event::Frame { link, frame }));
     }
@@ -379,11 +374,9 @@ impl<P: Prove> Voting<P> {
         if let Err(error) = votes.take(self.replicas[place], frame, &mut self.agreed) {
             tracing::debug!(place, %error, "a replica sent a frame that cannot be decoded");
         }
-        readers
-            .as_mut()
-            .zip(responders.as_ref())
-            .into_iter()
-            .for_each(|(readers, ordered)| readers.wait_like(ordered));
+        if let (Some(readers), Some(ordered)) = (&mut *readers, &*responders) {
+            readers.wait_like(ordered);
+        }
         for responders in responders.iter_mut().chain(readers) {
             responders.answered(now, self.replicas[place], votes);
         }

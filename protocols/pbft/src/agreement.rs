@@ -42,12 +42,12 @@ pub(crate) struct Burst {
     pub(crate) has_vouch: bool,
 }
 
-/// Why a replica believes that the requests of a proposal come from their clients.
+/// How a replica has authenticated the requests of a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ground {
     /// Their proofs are valid here.
     Proofs,
-    /// The word of peers, or a valid proof in another copy. A crash would lose that.
+    /// By f + 1 supporters, or by a valid proof in another copy. A crash would lose both.
     Memory,
 }
 

@@ -41,7 +41,7 @@ impl Pbft {
         }
         for vote in self.views.votes.values().filter(|vote| vote.voter != self.seat.me) {
             let mut asked = 0;
-            // A certificate of this replica's own view, which it has not entered, cannot rest on it.
+            // This replica has not entered its view, so it has pre-prepared nothing in that one or a later one.
             for (seq, Proposal { view, digest }) in vote.prepared().filter(|(_, it)| it.view < self.view) {
                 let is_own =
                     self.prepared_at(seq).is_some_and(|own| own.digest == digest && own.view >= view);

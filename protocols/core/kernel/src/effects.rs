@@ -85,7 +85,7 @@ pub enum Refusal {
     NotLeader(Option<NodeId>),
     /// A window is full; retry later.
     Busy,
-    /// The answers to an unordered read differ, or are missing; retry at once. A client that counts votes says this to itself.
+    /// An unordered read cannot be answered; send it again at once, to be ordered.
     Conflict,
 }
 

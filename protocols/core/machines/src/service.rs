@@ -263,7 +263,9 @@ impl<M: Machine> Service<M> {
                     };
                     fresh.begin_values(session, sequence, self.chain.index);
                     self.tentative.iter().for_each(|tentative| fresh.mark_tentative(tentative.view));
-                    unordered_in.inspect(|_| fresh.mark_unordered(Form::Values));
+                    if unordered_in.is_some() {
+                        fresh.mark_unordered(Form::Values);
+                    }
                     fresh
                 }
             };
@@ -280,8 +282,10 @@ impl<M: Machine> Service<M> {
         value: &[u8],
         answers: &mut impl Answers,
     ) -> bool {
-        let digest = answers.charge(session, value.len()).then(|| long_value_digest(value)).flatten();
-        let Some(digest) = digest else { return false };
+        if !answers.charge(session, value.len()) {
+            return false;
+        }
+        let digest = long_value_digest(value).expect("the value is long");
         let Some(answer) = answers.room(session, value_bytes(digest.len())) else { return false };
         answer.begin_values(session, sequence, self.chain.index);
         answer.mark_unordered(Form::Digests);

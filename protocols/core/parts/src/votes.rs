@@ -118,7 +118,9 @@ impl Votes {
         for burst in batch.bursts() {
             is_new &= self.ring(burst.session).ask(&burst, &mut given_up);
         }
-        given_up.inspect(|tally| self.experience.note_given_up(tally));
+        if let Some(tally) = &given_up {
+            self.experience.note_given_up(tally);
+        }
         if !self.unordered_reads
             || !is_new
             || matches!(request, Request::Write(_))
@@ -130,9 +132,9 @@ impl Votes {
         for burst in batch.bursts() {
             let Some(ring) = self.sessions.get_mut(&burst.session) else { continue };
             for number in ring.unsettled_numbers(burst.first, burst.count) {
-                ring.slot(number)
-                    .into_iter()
-                    .for_each(|slot| slot.unordered = Some(Tally::new(readers, self.matching, self.now)));
+                if let Some(slot) = ring.slot(number) {
+                    slot.unordered = Some(Tally::new(readers, self.matching, self.now));
+                }
             }
         }
         Some(readers)
@@ -403,7 +405,9 @@ impl Ring {
         for number in self.unsettled_numbers(burst.first, burst.count) {
             let slot = self.slot(number).expect("an unsettled number has a slot");
             is_new &= slot.ask();
-            slot.unordered.take().into_iter().for_each(|tally| *given_up = Some(tally));
+            if slot.unordered.is_some() {
+                *given_up = slot.unordered.take();
+            }
         }
         is_new
     }

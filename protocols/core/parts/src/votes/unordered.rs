@@ -14,7 +14,7 @@ use std::time::Duration;
 use qlab_kernel::client::{Form, long_value_digest};
 use qlab_kernel::{Index, NodeId, NodeSet, Time, mutant};
 
-/// The share of conflicts above which an attempt costs more than it saves.
+/// The share of conflicts above which reads are ordered at once. Each conflict costs both kinds of read.
 const CONFLICT_SHARE_MAX: f32 = 0.25;
 /// Above that share, one read in so many is still tried.
 const SAMPLED_READS: u32 = 64;
@@ -128,12 +128,14 @@ impl Tally {
         Self { readers, needed, sent, answered: NodeSet::EMPTY, results: Vec::new() }
     }
 
-    /// Counts a result, or with `None` a refusal. Returns whether this was the answer of the reader that makes 2f + 1.
+    /// Counts a result, or with `None` a refusal. Returns whether exactly 2f + 1 readers have now answered.
     pub(super) fn count(&mut self, from: NodeId, vote: Option<&Vote<'_>>) -> bool {
         if !self.readers.replicas.contains(from) || !self.answered.insert(from) {
             return false;
         }
-        vote.into_iter().for_each(|vote| self.add(from, vote));
+        if let Some(vote) = vote {
+            self.add(from, vote);
+        }
         self.answered.len() == self.needed
     }
 
