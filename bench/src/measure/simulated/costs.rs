@@ -44,6 +44,18 @@ fn backups_relay_no_request_of_a_client_that_knows_its_primary() {
     assert_eq!(["PrePrepare", "Relay"].map(|kind| run.messages.contains_key(kind)), [true, false]);
 }
 
+/// An unordered read goes to at least three replicas, and an ordered one to the primary alone. Reads and writes are equally many.
+#[test]
+fn pbft_orders_the_reads_of_a_hot_key_at_once_and_no_others() {
+    let [spread, hot] = [2_000, 1].map(|keys| {
+        let cell = format!("system = 'pbft'\nkeys = {keys}\nread_fraction = 0.5\nload = 'closed:64'");
+        let run = simulate(FAST, 1, "1s", &cell);
+        let reads = run.samples.last().unwrap().census.answers as f64 / 2.0;
+        run.messages["client's read"] as f64 / reads
+    });
+    assert!((2.5..4.2).contains(&spread) && hot < 2.0, "{spread} and {hot} copies of a read");
+}
+
 #[test]
 fn a_busy_primary_lets_no_request_time_out() {
     let cell = "system = 'pbft'\nkeys = 100\nvalue_bytes = 65536\nload = 'closed:256'";

@@ -73,3 +73,23 @@ fn a_primary_that_serves_only_complaints_must_serve_all_commands_although_it_rep
         assert_eq!(world.driver.counters().completed, 64, "every {interval_ms} ms");
     }
 }
+
+#[test]
+fn reads_that_wait_to_be_ordered_are_not_lost_because_unordered_ones_pass_them() {
+    let mut driver = driver("closed:12", "1", DriverConfig { pack: 1, ..config(1, 1, 4096) });
+    driver.expect_censorship(true);
+    let mut world = World::open(driver);
+    let sent = world.sent();
+    for (link, request) in &sent[..8] {
+        world.refuse(*link, request, Refusal::Conflict);
+    }
+    assert_eq!(world.sent().len(), 8, "they are sent again, and wait in the primary's queue");
+    for (link, request) in &sent[8..] {
+        world.execute(*link, request);
+    }
+    while world.driver.counters().timeouts == 0 {
+        world.pass(1);
+        world.turn();
+    }
+    assert_eq!(world.driver.counters().timeouts, 1, "one probe, and not all eight");
+}

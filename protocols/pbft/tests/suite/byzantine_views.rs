@@ -129,6 +129,15 @@ fn a_replica_whose_journal_lacks_the_end_of_the_plan_accepts_nothing_in_that_vie
 }
 
 #[test]
+fn a_vote_reports_nothing_beyond_its_window() {
+    let (mut world, _) = plan_above_the_window();
+    [0, 2].into_iter().for_each(|voter| world.give_vote(3, voter, 2, Vec::new()));
+    while world.members[3].sync() {}
+    let vote = world.last_vote(3);
+    assert_eq!((vote.view, vote.reports.len()), (Term(2), 0));
+}
+
+#[test]
 fn a_plan_beyond_the_window_is_reported_after_a_snapshot_and_a_restart() {
     let (mut world, _) = plan_above_the_window();
     let fifth = world.core(0).committed_at(Index(5));

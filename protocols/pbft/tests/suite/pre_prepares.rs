@@ -7,7 +7,9 @@ use qlab_kernel::{Index, NodeId, NodeSet, Term};
 use qlab_pbft::message::{PrePrepare, Proposal, Report};
 use qlab_pbft::{Config, Message, Record};
 
-use crate::world::{SECOND, World, as_received, clients, config, lose, partly_valid, prepared, proposal};
+use crate::world::{
+    SECOND, World, alone, as_received, clients, config, enter, lose, partly_valid, prepared, proposal,
+};
 
 /// A new request whose MAC is invalid at one replica.
 fn invalid_at(world: &mut World, place: usize) -> ClientRequest {
@@ -30,13 +32,6 @@ fn sent_around_sync(world: &mut World, place: usize) -> [bool; 2] {
         while member.sync() {}
         has_sent
     })
-}
-
-fn alone() -> World {
-    let mut world = World::new(config());
-    world.settle();
-    world.disconnected = NodeSet::first(4);
-    world
 }
 
 #[test]
@@ -85,21 +80,6 @@ fn a_view_change_ends_although_a_crash_has_lost_the_support_for_a_certificate() 
     world.run_until(5 * SECOND, |world| world.have_executed(1..4, 2));
     assert_eq!(&world.executed(1)[0], proposal.requests.iter().next().unwrap().batch());
     assert_eq!(world.core(1).view(), Term(2), "the votes for view 1 decide nothing");
-}
-
-/// Replica 3 enters a view whose plan has so many entries.
-fn enter(world: &mut World, view: u64, entries: u64) {
-    let stable = world.core(3).stable().0;
-    let reports = Vec::from_iter(
-        (stable + 1..=entries).map(|seq| prepared(&proposal(view - 1, seq, as_received(world.write(2))))),
-    );
-    let votes = [0, 1, 2].map(|voter| world.vote(voter, view, reports.clone()));
-    let primary = (view % 4) as u16;
-    let new_view = world.new_view(primary, view, &votes);
-    world.receive(3, primary, new_view);
-    votes.into_iter().for_each(|vote| world.receive(3, primary, Message::ViewChange(vote)));
-    world.settle();
-    assert_eq!((world.core(3).view(), world.core(3).is_active()), (Term(view), true));
 }
 
 /// Replica 3 waits in vain for `view`, while a vote has this proposal as prepared. Returns the view for which its next vote reports the digest.
@@ -176,4 +156,26 @@ fn a_vote_has_room_for_the_digests_that_peers_have_prepared() {
         world.last_vote(3).reports,
         [Report { seq: Index(1), prepared: None, pre_prepared: pre_prepared.to_vec() }]
     );
+}
+
+#[test]
+fn a_vote_reports_an_accepted_proposal() {
+    let mut world = alone();
+    let accepted = proposal(0, 1, as_received(world.write(3)));
+    world.receive(3, 0, Message::PrePrepare(accepted.clone()));
+    world.run_until(5 * SECOND, |world| !world.core(3).is_active());
+    let pre_prepared = Vec::from_iter(prepared(&accepted).prepared);
+    assert_eq!(world.last_vote(3).reports, [Report { seq: Index(1), prepared: None, pre_prepared }]);
+}
+
+#[test]
+fn only_certificates_of_earlier_views_are_recalled() {
+    for (claimed_view, fetches) in [(0, true), (1, false)] {
+        let mut world = alone();
+        let claimed = proposal(claimed_view, 1, as_received(world.write(3)));
+        world.give_vote(3, 0, 2, vec![prepared(&claimed)]);
+        world.give_vote(3, 1, 1, Vec::new());
+        world.members[3].pass(config().status_interval);
+        assert_eq!(world.fetches(3), fetches);
+    }
 }

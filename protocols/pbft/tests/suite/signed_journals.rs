@@ -5,7 +5,7 @@ use qlab_kernel::{Event, Index, Lsn, NodeId, Term, Wire};
 use qlab_keys::{Digest, Hasher};
 use qlab_pbft::{Message, Record};
 
-use crate::world::{SECOND, World, as_received, config};
+use crate::world::{SECOND, World, alone, as_received, config, prepared, proposal};
 
 /// The record of a certificate for entry 1.
 fn certificate(world: &World, view: u64, digest: &Digest, signers: &[u16]) -> Record {
@@ -58,5 +58,25 @@ fn a_certificate_counts_only_with_valid_signatures_of_three_replicas() {
         });
         world.run_until(5 * SECOND, |world| world.members[1].events.contains(&Event::Misbehaved(NodeId(2))));
         assert_eq!(world.core(1).executed(), Index::ZERO);
+    }
+}
+
+/// A vote with a report of its own view or a later one would be malformed.
+#[test]
+fn a_certificate_counts_only_for_a_view_before_that_of_the_replica() {
+    for (view, reports) in [(0, 1), (5, 0)] {
+        let mut world = alone();
+        let claimed = proposal(0, 1, as_received(world.write(3)));
+        world.give_vote(3, 0, 1, vec![prepared(&claimed)]);
+        world.give_vote(3, 1, 1, Vec::new());
+        world.pass(config().status_interval);
+        let Record::SignedCertificate(signed) =
+            certificate(&world, view, claimed.requests.digest(), &[0, 1, 2])
+        else {
+            panic!("the record is a certificate")
+        };
+        world.receive(3, 0, Message::Certificate(signed));
+        world.run_until(5 * SECOND, |world| world.core(3).view() == Term(2));
+        assert_eq!(world.last_vote(3).reports.len(), reports);
     }
 }

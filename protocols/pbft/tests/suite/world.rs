@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use qlab_bft::request::{ClientRequest, Requests};
 use qlab_driver::cluster::Cluster;
-use qlab_kernel::{Batch, Commit, Index, Input, NodeId, Request, Sequence, SessionId, Term, Ticket};
+use qlab_kernel::{Batch, Commit, Index, Input, NodeId, NodeSet, Request, Sequence, SessionId, Term, Ticket};
 use qlab_keys::{Authentication, Keyring, MAC_BYTES, Prover};
 use qlab_pbft::message::{NewView, PrePrepare, Proposal, Report, StableCheckpoint, ViewChange};
 use qlab_pbft::{Config, Message, Pbft, Record};
@@ -99,6 +99,17 @@ impl World {
     pub(crate) fn vote(&self, voter: u16, view: u64, reports: Vec<Report>) -> Arc<ViewChange> {
         let sign = |statement: &_| self.config.keys.sign(NodeId(voter), statement);
         Arc::new(ViewChange::signed(Term(view), NodeId(voter), StableCheckpoint::default(), reports, sign))
+    }
+
+    /// A replica gets the vote of a peer, without a checkpoint.
+    pub(crate) fn give_vote(&mut self, place: usize, voter: u16, view: u64, reports: Vec<Report>) {
+        let vote = self.vote(voter, view, reports);
+        self.receive(place, voter, Message::ViewChange(vote));
+    }
+
+    /// Whether a replica asks for the requests of an entry, in the messages that have not left yet.
+    pub(crate) fn fetches(&self, place: usize) -> bool {
+        self.members[place].sends.iter().any(|sent| matches!(sent.message, Message::FetchBody { .. }))
     }
 
     /// The last vote in a replica's journal.
@@ -206,4 +217,27 @@ pub(crate) fn lose(world: &mut World, is_lost: impl Fn(NodeId, NodeId, &Message)
 
 pub(crate) fn batch(client: u16, sequence: u64, command: &[u8]) -> Batch {
     Batch::of(SessionId::owned(client, 1), Sequence(sequence), &[command])
+}
+
+/// Replicas that hear only what a test gives them.
+pub(crate) fn alone() -> World {
+    let mut world = World::new(config());
+    world.settle();
+    world.disconnected = NodeSet::first(4);
+    world
+}
+
+/// Replica 3 enters a view whose plan has so many entries.
+pub(crate) fn enter(world: &mut World, view: u64, entries: u64) {
+    let stable = world.core(3).stable().0;
+    let reports = Vec::from_iter(
+        (stable + 1..=entries).map(|seq| prepared(&proposal(view - 1, seq, as_received(world.write(2))))),
+    );
+    let votes = [0, 1, 2].map(|voter| world.vote(voter, view, reports.clone()));
+    let primary = (view % 4) as u16;
+    let new_view = world.new_view(primary, view, &votes);
+    world.receive(3, primary, new_view);
+    votes.into_iter().for_each(|vote| world.receive(3, primary, Message::ViewChange(vote)));
+    world.settle();
+    assert_eq!((world.core(3).view(), world.core(3).is_active()), (Term(view), true));
 }
