@@ -64,7 +64,9 @@ fn raft_loses_no_write_with_a_partition_a_slow_disk_and_a_lossy_link() {
 fn correct_replicas_agree_whatever_the_primary_does_and_count_its_invalid_signatures() {
     for behaviour in Behaviour::iter() {
         let fault = format!("{}-leader@500ms/2s", behaviour.name());
-        let cell = survived("pbft", &fault, "--load open:100 --measure 2600ms");
+        // Within a view only checkpoints are signed, and each signature is forged by chance.
+        let flags = "--load open:100 --measure 2600ms --option pbft.checkpoint_entries=4";
+        let cell = survived("pbft", &fault, flags);
         assert!(
             behaviour != Behaviour::Forging || cell["activity"]["misbehaved"].as_u64() > Some(0),
             "{cell}"
