@@ -49,7 +49,7 @@ impl Pbft {
                 {
                     continue;
                 }
-                let view = view.min(self.pre_prepared.free_in(seq));
+                let view = mutant!(view.min(self.pre_prepared.free_in(seq)), RECALLED_IN_ANY_VIEW, view);
                 let inquiry = self.views.inquiries.0.entry((seq, digest)).or_insert(Inquiry::Open(view));
                 let Inquiry::Open(highest) = inquiry else { continue };
                 *highest = view.max(*highest);

@@ -188,7 +188,8 @@ impl Pbft {
                 .any(|(_, it)| it.view >= self.view)
         };
         let voters: NodeSet = self.views.votes.values().filter(shows_entry).map(|vote| vote.voter).collect();
-        let is_shown = !voters.is_empty() && voters.union(self.peers_ahead()).len() >= self.quorum.weak();
+        let needed = mutant!(self.quorum.weak(), BELIEVED_VOTE, 1);
+        let is_shown = !voters.is_empty() && voters.union(self.peers_ahead()).len() >= needed;
         self.views.shown_since = is_shown.then(|| self.views.shown_since.unwrap_or(now));
     }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use qlab_bft::request::Requests;
 use qlab_kernel::knob::Knob;
-use qlab_kernel::{Effects, Index, NodeSet};
+use qlab_kernel::{Effects, Index, NodeSet, mutant};
 use qlab_keys::Digest;
 
 use crate::Pbft;
@@ -80,6 +80,7 @@ impl Pbft {
     /// Whether a plan could take a digest whose requests no correct replica is known to have: neither this one, nor one of f + 1 voters that
     /// report it as prepared.
     fn is_missing(&self, seq: Index, digest: &Digest, votes: &[Arc<ViewChange>]) -> bool {
+        mutant!(UNAVAILABLE_DIGEST, { return false });
         let entry = Entry::of(votes, seq, self.quorum);
         let holders = entry.prepared().flatten().filter(|prepared| prepared.digest == *digest).count();
         self.body(seq, digest).is_none()

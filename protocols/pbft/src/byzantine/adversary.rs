@@ -60,8 +60,8 @@ pub struct Adversary {
     voters: NodeSet,
     /// What other replicas have accepted in this burst.
     accepted: Vec<(NodeId, Place)>,
-    /// Requests for the forged body in this burst.
-    fetches: Vec<(NodeId, Index)>,
+    /// The forged and invented bodies that replicas have asked for in this burst.
+    fetches: Vec<(NodeId, Index, Requests)>,
     /// What the adversary has supported. It does so once, for the same reason.
     supported: BTreeSet<(NodeId, Place)>,
     /// The adversary's proposals as a primary. Backups must get equal ones, or no certificate could result.
@@ -133,8 +133,10 @@ impl Adversary {
             Message::PrePrepare(PrePrepare { view, seq, ref requests, .. }) => {
                 self.accepted.push((from, (view, seq, *requests.digest())));
             }
-            Message::FetchBody { seq, digest } if digest == *forged_requests().digest() => {
-                self.fetches.push((from, seq))
+            Message::FetchBody { seq, digest } => {
+                let invented = self.knowledge.invented.clone().filter(|_| self.tactics.served.contains(from));
+                let asked = invented.into_iter().chain([forged_requests()]).find(|it| *it.digest() == digest);
+                self.fetches.extend(asked.map(|requests| (from, seq, requests)));
             }
             Message::Prepare { view, seq, digest, .. } if from != self.forger.primary(view) => {
                 self.accepted.push((from, (view, seq, digest)));
@@ -268,8 +270,8 @@ impl Byzantine<Pbft> for Adversary {
             self.tactics.passes(to, &message).then_some(message)
         });
         self.support(effects);
-        for (to, seq) in self.fetches.drain(..) {
-            effects.send_early(to, Message::Body { seq, requests: forged_requests() });
+        for (to, seq, requests) in self.fetches.drain(..) {
+            effects.send_early(to, Message::Body { seq, requests });
         }
         self.flood(now, effects, chance);
         for to in std::mem::take(&mut self.turns).iter() {

@@ -11,6 +11,7 @@ mod b11_conflicting_messages;
 mod b13_timers;
 mod b16_pre_prepares;
 mod b18_reads;
+mod b19_available_requests;
 mod b1_agreement;
 mod b2_acceptance;
 mod b3_certificates;
@@ -24,7 +25,7 @@ mod ledger;
 use qlab_engine::laws::{ClientNumber, Laws, ObservedBurst, Verdict};
 use qlab_kernel::{Lsn, NodeId, SessionId};
 
-use crate::message::Proposal;
+use crate::message::{Message, Proposal};
 use crate::{Config, Pbft, Record};
 use ledger::{Certificate, Ledger};
 
@@ -44,6 +45,7 @@ pub struct PbftLaws {
     timers: b13_timers::Timers,
     pre_prepares: b16_pre_prepares::PrePrepares,
     reads: b18_reads::Reads,
+    requests: b19_available_requests::AvailableRequests,
 }
 
 impl PbftLaws {
@@ -92,6 +94,7 @@ impl Laws<Pbft> for PbftLaws {
             timers: b13_timers::Timers::new(config.view_timeout),
             pre_prepares: b16_pre_prepares::PrePrepares::new(config),
             reads: b18_reads::Reads::default(),
+            requests: b19_available_requests::AvailableRequests::default(),
         }
     }
 
@@ -101,6 +104,7 @@ impl Laws<Pbft> for PbftLaws {
         for (lsn, record) in &burst.output.records {
             self.check_record(burst, *lsn, record)?;
         }
+        self.requests.check(burst, &self.ledger)?;
         for outgoing in &burst.output.released {
             self.messages.check(burst.node, &outgoing.message)?;
             self.certificates.note_message(burst.node, &outgoing.message);
@@ -114,6 +118,10 @@ impl Laws<Pbft> for PbftLaws {
         self.timers.end(burst);
         self.view_changes.end(burst);
         self.reads.check()
+    }
+
+    fn received(&mut self, _: NodeId, message: &Message) {
+        self.requests.received(message);
     }
 
     fn synced(&mut self, process: usize, durable: Lsn) -> Verdict {

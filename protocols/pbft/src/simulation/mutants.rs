@@ -34,13 +34,16 @@ pub(crate) const MUTANTS: &[Mutant<Pbft>] = &[
     mutant(SKIPPED_GAPS, &["B5"]).within(1_000),
     mutant(UNREPORTED_PLAN, &["B16"]).under(LEADERS_CHANGE),
     mutant(UNRECORDED_WORD, &["B16"]).within(1_000),
+    mutant(RECALLED_IN_ANY_VIEW, &["B17"]).among("one adversary", one_adversary).within(1_000),
     mutant(RECALLED_UNPROVED, &["B17"]).among("one adversary", one_adversary).within(1_000),
     mutant(FORGOTTEN_FOR_GOOD, &["L"])
         .under("partition,blackout")
         .with(long_timeouts)
         .among("one adversary", one_adversary)
         .within(1_500),
+    mutant(BELIEVED_VOTE, &[PRIMARY_STAYS]).under("none").among("one adversary", one_adversary).within(1_000),
     mutant("pbft: a lagging backup prepares against the plan of its view", &["B5"]).within(1_000),
+    mutant(UNAVAILABLE_DIGEST, &["B19"]).among("one adversary", one_adversary).within(1_500),
     mutant("pbft: the view-change timeout is never doubled", &["B13"]).under(LEADERS_CHANGE),
     // Relayed requests.
     mutant(WAITS_FOR_ALL, &[PRIMARY_STAYS]).under("none").among("one adversary", one_adversary).within(1_500),
@@ -102,15 +105,20 @@ pub(crate) const EARLY_NULL: &str = "pbft: a plan drops an entry that is prepare
 pub(crate) const UNREPORTED_PLAN: &str = "pbft: the digests of a plan do not count as pre-prepared";
 pub(crate) const UNRECORDED_WORD: &str =
     "pbft: a prepare that rests on the word of peers does not wait for its record";
+pub(crate) const RECALLED_IN_ANY_VIEW: &str =
+    "pbft: a digest is recalled for a view in which its entry was not free";
 pub(crate) const RECALLED_UNPROVED: &str =
     "pbft: a digest is recalled without checking the proofs of its clients";
 pub(crate) const FORGOTTEN_FOR_GOOD: &str = "pbft: a pre-prepare that a crash has lost is never recalled";
 pub(crate) const UNAWAITED_HORIZON: &str = "pbft: an unordered read ignores certificates of later entries";
 pub(crate) const FORGOTTEN_HORIZON: &str =
     "pbft: unordered reads ignore the certificates from before a restart";
+pub(crate) const BELIEVED_VOTE: &str = "pbft: a backup waits for an entry that a single vote shows";
 pub(crate) const WAITS_FOR_ALL: &str = "pbft: a backup waits for relayed requests that it has not passed on";
 pub(crate) const COUNTED_TWICE: &str = "pbft: two commits of the same replica are both counted";
 pub(crate) const ONLY_OWN_SIGNATURE: &str = "pbft: only the voter's own signature of a vote is verified";
+pub(crate) const UNAVAILABLE_DIGEST: &str =
+    "pbft: a new view proposes a digest whose requests no correct replica has";
 
 pub(crate) fn commit_early(seat: Seat, view: Term, seq: Index, digest: Digest, effects: &mut Effects<Pbft>) {
     seat.peers().iter().for_each(|peer| effects.send_early(peer, Message::Commit { view, seq, digest }));

@@ -26,6 +26,8 @@ pub(super) struct Knowledge {
     pub(super) bodies: BTreeMap<(Index, Digest), Requests>,
     pub(super) requests: BTreeMap<Digest, ClientRequest>,
     pub(super) latest_request: Option<ClientRequest>,
+    /// A body with the first request that the adversary has seen.
+    pub(super) invented: Option<Requests>,
 }
 
 impl Knowledge {
@@ -38,6 +40,7 @@ impl Knowledge {
             bodies: BTreeMap::new(),
             requests: BTreeMap::new(),
             latest_request: None,
+            invented: None,
         }
     }
 
@@ -64,6 +67,7 @@ impl Knowledge {
     }
 
     pub(super) fn record_request(&mut self, request: &ClientRequest) {
+        self.invented.get_or_insert_with(|| Requests::new(vec![request.clone()]));
         self.requests
             .entry(*request.digest())
             .or_insert_with(|| self.latest_request.insert(request.clone()).clone());

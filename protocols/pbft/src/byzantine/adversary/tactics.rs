@@ -27,6 +27,11 @@ pub(in crate::byzantine) struct Tactics {
     pub(in crate::byzantine) certificates: Evidence,
     /// Whether these votes report every known digest as pre-prepared in the last view.
     pub(in crate::byzantine) pre_prepares_all: bool,
+    /// Whether these votes report an entry that no primary has proposed, as prepared and pre-prepared in the last view. Its request is
+    /// genuine. They do so for the first and the last entry of their window.
+    pub(in crate::byzantine) invents: bool,
+    /// The replicas that get the requests of that entry when they ask.
+    pub(in crate::byzantine) served: NodeSet,
     /// Whether the adversary builds the new-view messages of its views, and proposes for every entry in a backup's window.
     pub(in crate::byzantine) leads: bool,
     /// Percentage of the new-view messages that name too few votes, or wrong ones.
@@ -85,6 +90,8 @@ impl Tactics {
         checkpoint: Evidence::Newest,
         certificates: Evidence::Newest,
         pre_prepares_all: false,
+        invents: false,
+        served: NodeSet::EMPTY,
         leads: false,
         false_new_view_percent: 0,
         equivocation_percent: 0,
@@ -116,6 +123,8 @@ impl Tactics {
             },
             certificates: pick(chance, &[Omitted, Newest, Newest, Oldest, Any, Forged, Forged]),
             pre_prepares_all: chance.random(),
+            invents: chance.random_ratio(1, 3),
+            served: peers.iter().filter(|_| chance.random()).collect(),
             leads: chance.random_bool(active),
             false_new_view_percent: pick(chance, &[0, 0, 50]),
             equivocation_percent: pick(chance, &[0, 0, 40]),

@@ -26,6 +26,13 @@ impl Adversary {
         let window = (stable.seq.0 + 1..=stable.seq.0 + self.window()).map(Index);
         let latest = Term(view.0.saturating_sub(1));
         let reports = window.filter_map(|seq| {
+            if let Some(invented) = &self.knowledge.invented
+                && self.tactics.invents
+                && [1, self.window()].contains(&(seq.0 - stable.seq.0))
+            {
+                let proposal = Proposal { view: latest, digest: *invented.digest() };
+                return Some(Report { seq, prepared: Some(proposal), pre_prepared: vec![proposal] });
+            }
             let known = self.knowledge.proposals(seq, view);
             let forge = |chance: &mut Pcg32| {
                 let digests = [self.digest_at(seq, chance), *forged_requests().digest()];
