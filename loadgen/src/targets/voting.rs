@@ -17,6 +17,8 @@
 //!
 //! With several groups, a bundle belongs to one of them, and all this holds for each group by itself.
 
+mod linger;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
@@ -25,12 +27,13 @@ use bytes::Bytes;
 use qlab_kernel::client::AnswerBuilder;
 use qlab_kernel::{NodeId, NodeSet, Request, Sequence, SessionId, Sink, Time, Wire};
 use qlab_parts::Votes;
-use qlab_parts::parcel::{Limits, Outbox};
+use qlab_parts::parcel::Limits;
 use qlab_parts::votes::introduction::Introduction;
 use qlab_parts::votes::responders::Responders;
 use qlab_parts::votes::withholding::Delivery;
 use qlab_transport::ClientEndpoint;
 
+use self::linger::{Linger, Parcels};
 use super::links::{Links, Reach, Redial};
 use super::quic::Wires;
 use crate::clock::monotonic_ns;
@@ -70,8 +73,7 @@ pub struct Voting<P> {
     /// Events for the driver.
     output: Vec<Event>,
     agreed: Vec<Bytes>,
-    /// The requests that wait for their proof, at most until the next [`receive`](Target::receive).
-    outbox: Outbox<Receivers>,
+    parcels: Parcels<Receivers>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,6 +126,7 @@ struct Session {
     fresh: Sequence,
     /// Retries that still go to all replicas. A new command ends a complaint.
     complaints: u32,
+    linger: Linger,
 }
 
 impl Bundle {
@@ -189,7 +192,7 @@ impl<P: Prove> Voting<P> {
             received: Vec::new(),
             output: Vec::new(),
             agreed: Vec::new(),
-            outbox: Outbox::new(Limits::NONE),
+            parcels: Parcels::new(links, Limits::NONE),
         })
     }
 
@@ -200,12 +203,13 @@ impl<P: Prove> Voting<P> {
 
     /// Lets requests share a proof, within these limits.
     pub fn send_parcels(&mut self, limits: Limits) {
-        self.outbox = Outbox::new(limits);
+        self.parcels = Parcels::new(self.bundles.len(), limits);
     }
 
-    /// Sends the requests that wait for their proof.
-    fn seal(&mut self) {
-        let (size, Self { outbox, links, by_group, groups, .. }) = (self.replicas.len(), self);
+    /// Sends the requests of a bundle that wait for their proof.
+    fn seal(&mut self, link: usize) {
+        let (size, Self { parcels, links, by_group, groups, .. }) = (self.replicas.len(), self);
+        let outbox = parcels.take(link);
         let connections = match outbox.to() {
             Some(Receivers::Connection(only)) => only..only + 1,
             Some(Receivers::Bundle(link)) => link * size..(link + 1) * size,
@@ -218,6 +222,29 @@ impl<P: Prove> Voting<P> {
                 connections.clone().for_each(|connection| send(links, connection, request, suffix));
             },
         );
+    }
+
+    /// Sends the parcels whose wait is over, and returns when the next one is due.
+    fn seal_due(&mut self) -> Option<Time> {
+        let now = Time(monotonic_ns());
+        while let Some((until, link)) = self.parcels.next() {
+            if until > now {
+                return Some(until);
+            }
+            self.seal(link);
+        }
+        None
+    }
+
+    /// How long a request may wait for others to join it. One that is sent again does not.
+    fn linger(&mut self, now: Time, link: usize, request: &Request) -> Duration {
+        let (Request::Write(batch) | Request::Read(batch)) = request;
+        let Some(burst) = batch.bursts().next() else { return Duration::ZERO };
+        let session = self.bundles[link].sessions.entry(burst.session).or_default();
+        if burst.first < session.fresh {
+            return Duration::ZERO;
+        }
+        session.linger.of(now, burst.first, burst.settled)
     }
 
     /// Lets all but f + 1 replicas withhold their answers under load, and asks only 2f + 1 for unordered reads.
@@ -439,10 +466,11 @@ impl<P: Prove> Target for Voting<P> {
         if let Some(responders) = if unordered.is_some() { readers } else { responders } {
             responders.asked(now, &request);
         }
+        let linger = if unordered.is_some() { Duration::ZERO } else { self.linger(now, link, &request) };
         let (to, is_complaint) = self.receivers(link, &request);
         // Replicas recognise a repeated complaint by its digest, so it shares no proof.
-        if is_complaint || unordered.is_none() && !self.outbox.has_room(to, &request) {
-            self.seal();
+        if is_complaint || unordered.is_none() && !self.parcels.has_room(link, to, &request) {
+            self.seal(link);
         }
         if let Some(readers) = unordered {
             for reader in readers.replicas.iter() {
@@ -455,9 +483,9 @@ impl<P: Prove> Target for Voting<P> {
             }
             return;
         }
-        self.outbox.push(to, request);
+        self.parcels.push(link, to, request, now, linger);
         if is_complaint {
-            self.seal();
+            self.seal(link);
         }
     }
 
@@ -480,12 +508,12 @@ impl<P: Prove> Target for Voting<P> {
     }
 
     async fn receive(&mut self, events: &mut Vec<Event>) {
-        self.seal();
         loop {
+            let parcel = self.seal_due();
             let choices =
                 self.by_group.iter().flat_map(|group| group.responders.iter().chain(&group.readers));
             let disputes = self.by_group.iter().filter_map(|group| group.votes.deadline());
-            let deadline = choices.filter_map(Responders::deadline).chain(disputes).min();
+            let deadline = choices.filter_map(Responders::deadline).chain(disputes).chain(parcel).min();
             // The socket is read even if events wait: a driver that redirects in every turn must see answers.
             let until_ns = if self.output.is_empty() { deadline.map(|deadline| deadline.0) } else { Some(0) };
             self.links.receive(&mut self.received, until_ns).await;
