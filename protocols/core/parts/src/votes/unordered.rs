@@ -14,13 +14,13 @@ use std::time::Duration;
 use qlab_kernel::client::{Form, long_value_digest};
 use qlab_kernel::{Index, NodeId, NodeSet, Time, mutant};
 
-/// The share of conflicts above which reads are ordered at once. Each conflict costs both kinds of read.
-const CONFLICT_SHARE_MAX: f32 = 0.25;
-/// Above that share, one read in so many is still tried.
-const SAMPLED_READS: u32 = 64;
-/// Weight of the latest attempt in that share, and of a sampled one. Conflicts come in bursts, while a replica lags.
+/// The share of conflicts above which reads are ordered at once. Each conflict costs both kinds of read, and keeps a busy client from
+/// choosing its readers.
+const CONFLICT_SHARE_MAX: f32 = 0.05;
+/// Weight of the latest attempt in that share. Conflicts come in bursts, while a replica lags.
 const LATEST_WEIGHT: f32 = 1.0 / 512.0;
-const SAMPLED_WEIGHT: f32 = 1.0 / 4.0;
+/// So many reads are then ordered, before the client tries again.
+const ORDERED_READS: u32 = 8192;
 /// Reads without a replier after its first failure. They double with each further one.
 const DISTRUSTED_READS: u64 = 256;
 /// The shortest wait for the last readers: about the time that a busy process waits for a processor.
@@ -47,8 +47,8 @@ impl Readers {
 #[derive(Debug, Default)]
 pub(super) struct Experience {
     conflict_share: f32,
-    /// Reads that were ordered at once, since the last attempt.
-    skipped: u32,
+    /// The reads that are still to be ordered at once.
+    ordered_reads: u32,
     /// How often a replier has failed, and the reads that still go without one.
     failures: u32,
     distrusted_reads: u64,
@@ -57,22 +57,27 @@ pub(super) struct Experience {
 impl Experience {
     /// The readers of the next read; `None` if it should be ordered at once.
     pub(super) fn readers(&mut self, replicas: NodeSet, leader: Option<NodeId>) -> Option<Readers> {
-        self.skipped += 1;
-        if self.has_many_conflicts() && self.skipped < SAMPLED_READS {
+        if self.has_many_conflicts() {
+            self.ordered_reads -= 1;
             return None;
         }
-        (self.skipped, self.distrusted_reads) = (0, self.distrusted_reads.saturating_sub(1));
+        self.distrusted_reads = self.distrusted_reads.saturating_sub(1);
         let replier = leader.filter(|leader| replicas.contains(*leader) && self.distrusted_reads == 0);
         Some(Readers { replicas, replier })
     }
 
-    pub(super) fn has_many_conflicts(&self) -> bool {
-        self.conflict_share > CONFLICT_SHARE_MAX
+    pub(super) const fn has_many_conflicts(&self) -> bool {
+        self.ordered_reads > 0
     }
 
     pub(super) fn note(&mut self, is_conflict: bool) {
-        let weight = if self.has_many_conflicts() { SAMPLED_WEIGHT } else { LATEST_WEIGHT };
-        self.conflict_share += (f32::from(is_conflict) - self.conflict_share) * weight;
+        if self.has_many_conflicts() {
+            return;
+        }
+        self.conflict_share += (f32::from(is_conflict) - self.conflict_share) * LATEST_WEIGHT;
+        if self.conflict_share > CONFLICT_SHARE_MAX {
+            (self.conflict_share, self.ordered_reads) = (0.0, ORDERED_READS);
+        }
     }
 
     /// The client has stopped waiting for this attempt.

@@ -214,7 +214,7 @@ fn a_read_is_ordered_at_once_if_too_few_replicas_can_be_reached() {
 #[test]
 fn reads_are_ordered_at_once_only_while_conflicts_are_common() {
     let mut client = Client::new();
-    let mut attempts_of_1000 = |conflict_every: u64| {
+    let mut attempts_of_20_000 = |conflict_every: u64| {
         let attempt = |number: &u64| {
             let is_tried = client.read().is_some();
             let last: &[u8] = if number.is_multiple_of(conflict_every) { b"y" } else { b"x" };
@@ -223,9 +223,10 @@ fn reads_are_ordered_at_once_only_while_conflicts_are_common() {
             }
             is_tried
         };
-        (1..=1000).filter(attempt).count()
+        (1..=20_000).filter(attempt).count()
     };
-    assert_eq!(attempts_of_1000(10), 1000);
-    assert!(attempts_of_1000(1) < 150 && attempts_of_1000(1) < 20);
-    assert!(attempts_of_1000(u64::MAX) > 650);
+    assert_eq!(attempts_of_20_000(30), 20_000);
+    assert!(attempts_of_20_000(10) < 1_000);
+    assert!(attempts_of_20_000(1) < 100);
+    assert!(attempts_of_20_000(u64::MAX) >= 20_000 - 8_192);
 }
