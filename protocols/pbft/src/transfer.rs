@@ -43,6 +43,8 @@ pub(crate) struct Transfer {
     turn: usize,
     /// When pre-prepares were last sent to each peer again.
     resent_at: BTreeMap<NodeId, Time>,
+    /// The time from which each peer can get this replica's votes again.
+    resends_from: BTreeMap<NodeId, Time>,
 }
 
 /// The contents of [`Message::Status`].
@@ -236,6 +238,11 @@ impl Pbft {
     /// Sends this replica's messages of the current view again, for the entries that either replica has not executed. The peer
     /// may have received some of these entries in a snapshot, and may not have voted for them since.
     fn resend_messages(&mut self, now: Time, to: NodeId, executed: Index, effects: &mut Effects<Self>) {
+        // When a partition ends, all statuses that the peer has sent meanwhile arrive at once.
+        if self.transfer.resends_from.get(&to).is_some_and(|from| now < *from) {
+            return;
+        }
+        self.transfer.resends_from.insert(to, now + self.config.status_interval / 2);
         let open = self.slots.after(executed.min(self.executed));
         let seqs: Vec<Index> = open.map(|(seq, _)| seq).take(RESENT_ENTRIES.get()).collect();
         let mut bytes = 0;

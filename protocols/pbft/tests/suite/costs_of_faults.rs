@@ -69,6 +69,19 @@ fn a_new_view_prepares_only_the_entries_that_a_replica_lacks() {
     assert!(prepares.get() < 20, "{} prepares", prepares.get());
 }
 
+#[test]
+fn statuses_that_waited_for_the_end_of_a_partition_get_the_votes_once() {
+    let mut world = World::new(config());
+    world.disconnected.insert(NodeId(3));
+    world.write_in_turn(0, clients(20));
+    world.pass(SECOND);
+    world.members[2].sends.clear();
+    let status = Message::Status { view: Term(0), active: true, stable: Index(0), executed: Index(0) };
+    (0..40).for_each(|_| world.receive(2, 3, status.clone()));
+    let sends = world.members[2].sends.iter();
+    assert_eq!(sends.filter(|sent| matches!(sent.message, Message::Prepare { .. })).count(), 20);
+}
+
 /// How many of 10,000 statuses of `from` get an answer from replica 2, which is in view 1.
 fn answered_statuses(world: &mut World, from: u16) -> usize {
     world.members[2].sends.clear();
