@@ -44,16 +44,16 @@ fn backups_relay_no_request_of_a_client_that_knows_its_primary() {
     assert_eq!(["PrePrepare", "Relay"].map(|kind| run.messages.contains_key(kind)), [true, false]);
 }
 
-/// An unordered read goes to 2f + 1 replicas, and an ordered one to the primary alone. Reads and writes are equally many.
+/// An unordered read goes to 2f + 1 replicas, and an ordered one to the primary alone, where a parcel counts once. Half of the operations are reads.
 #[test]
 fn a_read_of_pbft_goes_to_three_replicas_unless_it_is_ordered() {
-    for (is_unordered, expected) in [(true, 3.0), (false, 1.0)] {
+    for (is_unordered, expected) in [(true, 2.7..3.3), (false, 0.1..1.1)] {
         let load = "keys = 100\nread_fraction = 0.5\nload = 'closed:64'";
         let cell = format!("system = 'pbft'\n{load}\npbft.unordered_reads = {is_unordered}");
         let run = simulate(FAST, 1, "1s", &cell);
         let reads = run.samples.last().unwrap().census.answers as f64 / 2.0;
         let copies = run.messages["client's read"] as f64 / reads;
-        assert!((copies / expected - 1.0).abs() < 0.1, "{cell}: {copies} copies of a read");
+        assert!(expected.contains(&copies), "{cell}: {copies} copies of a read");
     }
 }
 
