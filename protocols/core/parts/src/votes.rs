@@ -151,8 +151,8 @@ impl Votes {
         {
             self.disputed.pop_first();
             let slot = self.sessions.get_mut(&session).and_then(|ring| ring.slot(number));
-            if slot.and_then(|slot| slot.unordered.take()).is_some() {
-                self.experience.note(true);
+            if let Some(tally) = slot.and_then(|slot| slot.unordered.take()) {
+                self.experience.note(&tally, true);
                 self.frames.refuse(session, number, 1, Refusal::Conflict);
             }
         }
@@ -356,16 +356,12 @@ impl Votes {
         let makes_quorum = tally.count(from, vote);
         match tally.end() {
             Some(End::Accepted { index, status, value }) => {
-                self.experience.note(false);
+                self.experience.note(tally, false);
                 self.frames.push_value(session, number, index, status, value);
                 slot.close();
             }
             Some(End::Conflict) => {
-                self.experience.note(true);
-                // A correct replier is outvoted only now and then, when it is ahead of the others.
-                if self.experience.has_many_conflicts() {
-                    self.experience.note_given_up(tally);
-                }
+                self.experience.note(tally, true);
                 self.frames.refuse(session, number, 1, Refusal::Conflict);
                 slot.unordered = None;
             }

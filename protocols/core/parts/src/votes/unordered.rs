@@ -15,9 +15,11 @@ use qlab_kernel::client::{Form, long_value_digest};
 use qlab_kernel::{Index, NodeId, NodeSet, Time, mutant};
 
 /// The share of conflicts above which reads are ordered at once. Each conflict costs both kinds of read, and keeps a busy client from
-/// choosing its readers.
+/// choosing its readers. Long values do not count: every replica sends the value of an ordered read, so the attempt is always worth it.
 const CONFLICT_SHARE_MAX: f32 = 0.05;
-/// Weight of the latest attempt in that share. Conflicts come in bursts, while a replica lags.
+/// The share of long values on which the replier may be outvoted. That happens to a correct one while it is ahead of the others.
+const OUTVOTED_SHARE_MAX: f32 = 0.5;
+/// Weight of the latest attempt in these shares. Conflicts come in bursts, while a replica lags.
 const LATEST_WEIGHT: f32 = 1.0 / 512.0;
 /// So many reads are then ordered, before the client tries again.
 const ORDERED_READS: u32 = 8192;
@@ -47,6 +49,7 @@ impl Readers {
 #[derive(Debug, Default)]
 pub(super) struct Experience {
     conflict_share: f32,
+    outvoted_share: f32,
     /// The reads that are still to be ordered at once.
     ordered_reads: u32,
     /// How often a replier has failed, and the reads that still go without one.
@@ -70,13 +73,19 @@ impl Experience {
         self.ordered_reads > 0
     }
 
-    pub(super) fn note(&mut self, is_conflict: bool) {
-        if self.has_many_conflicts() {
-            return;
-        }
-        self.conflict_share += (f32::from(is_conflict) - self.conflict_share) * LATEST_WEIGHT;
-        if self.conflict_share > CONFLICT_SHARE_MAX {
-            (self.conflict_share, self.ordered_reads) = (0.0, ORDERED_READS);
+    /// An attempt has ended.
+    pub(super) fn note(&mut self, tally: &Tally, is_conflict: bool) {
+        if tally.is_of_long_value() {
+            let is_outvoted = is_conflict && tally.agreed().is_some();
+            self.outvoted_share += (f32::from(is_outvoted) - self.outvoted_share) * LATEST_WEIGHT;
+            if is_outvoted && self.outvoted_share > OUTVOTED_SHARE_MAX {
+                self.note_given_up(tally);
+            }
+        } else if !self.has_many_conflicts() {
+            self.conflict_share += (f32::from(is_conflict) - self.conflict_share) * LATEST_WEIGHT;
+            if self.conflict_share > CONFLICT_SHARE_MAX {
+                (self.conflict_share, self.ordered_reads) = (0.0, ORDERED_READS);
+            }
         }
     }
 
@@ -175,6 +184,11 @@ impl Tally {
     /// The result that 2f + 1 readers have returned.
     fn agreed(&self) -> Option<&Counted> {
         self.results.iter().find(|counted| counted.voters >= self.needed)
+    }
+
+    /// Whether the result with the most votes is a long value.
+    fn is_of_long_value(&self) -> bool {
+        self.results.iter().max_by_key(|counted| counted.voters).is_some_and(|it| it.digest.is_some())
     }
 
     /// `None` while the attempt goes on.

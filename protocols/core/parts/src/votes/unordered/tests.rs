@@ -230,3 +230,13 @@ fn reads_are_ordered_at_once_only_while_conflicts_are_common() {
     assert!(attempts_of_20_000(1) < 100);
     assert!(attempts_of_20_000(u64::MAX) >= 20_000 - 8_192);
 }
+
+#[test]
+fn long_values_are_asked_of_the_replier_although_a_third_of_their_reads_conflict() {
+    let mut client = Client::new();
+    for number in 0..3_000 {
+        client.value(0, if number % 3 == 0 { &[2; 2000] } else { LONG });
+        (1..4).for_each(|from| _ = client.digest(from, LONG));
+        assert_eq!(client.read().unwrap().replier, Some(NodeId(0)));
+    }
+}
