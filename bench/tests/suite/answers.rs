@@ -160,7 +160,7 @@ fn the_front_page() {
         180e3..181e3,
         [Page::read("simulations").section("# Do the").figures(&[], "simulations").iter().sum()],
     );
-    within(190.0..220.0, [Page::read("mutants").figures(&[], "seeded bugs").iter().sum()]);
+    within(210.0..230.0, [Page::read("mutants").figures(&[], "seeded bugs").iter().sum()]);
 }
 
 #[test]

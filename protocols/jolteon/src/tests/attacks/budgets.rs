@@ -46,7 +46,7 @@ fn pbft_limits_fetched_and_resent_entries() {
     let primary = &mut cluster.members[0];
     (0..256).for_each(|_| primary.give(Input::Message { from: NodeId(1), message: status.clone() }));
     let bytes: usize = primary.sends.iter().map(|sent| sent.message.to_bytes().len()).sum();
-    assert_eq!(bytes >> 20, 15, "small messages count for more than their bytes");
+    assert_eq!(bytes >> 17, 1, "the entry is sent again once");
 }
 
 #[test]
