@@ -39,10 +39,13 @@ fn a_deep_queue_on_a_full_link_keeps_the_throughput_and_the_leader() {
     }
 }
 
-/// With timed steps, chance would decide which of the journal's further syncs fall into so short a window.
+/// A queue would grow throughout the warm-up. Now and then a request waits for four syncs instead of two, and with timed steps, chance
+/// would decide whether that falls into so short a window.
 #[test]
 fn near_replicas_with_slow_syncs_keep_up_while_their_disks_and_cores_have_room() {
-    for (system, warmup, p99_ms) in [("gossip", "1s", 200), ("dynamo", "1s", 200), ("epaxos", "3s", 500)] {
+    for (system, warmup, p99_ms) in
+        [("gossip", "1600ms", 200), ("dynamo", "1600ms", 200), ("epaxos", "3s", 500)]
+    {
         let cell = format!("system = '{system}'\nkeys = 10000\nload = 'open:40k'");
         let row = simulate_after(warmup, "speed = 20\nsync = '50ms'", 1, "300ms", &cell).row;
         assert!(row.response_ns.p99.is_some_and(|ns| ns < p99_ms * MS), "{system}: {:?}", row.response_ns);
