@@ -25,6 +25,17 @@ fn assert_keeps_up(row: &Value, p99_ms: f64) {
 }
 
 #[test]
+fn near_replicas_with_slow_syncs_keep_up_while_their_disks_and_cores_have_room() {
+    for (system, warmup, p99_ms) in
+        [("gossip", "1s", 200.0), ("dynamo", "1s", 200.0), ("epaxos", "3s", 500.0)]
+    {
+        let flags =
+            format!("--system {system} --load open:40k --keys 10000 --warmup {warmup} --measure 300ms");
+        assert_keeps_up(&predict(&FAST.replace("200us", "50ms"), &flags)[0], p99_ms);
+    }
+}
+
+#[test]
 fn a_replica_with_a_quick_disk_allows_for_the_slow_disks_of_its_quorum() {
     let cluster = format!("{FAST}[[machine]]\n[[machine]]\ncount = 2\nsync = '50ms'\n");
     let flags =

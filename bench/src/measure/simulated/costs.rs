@@ -1,7 +1,5 @@
 //! What a fault, a deep queue or a late answer may cost.
 
-use qlab_report::Reason;
-
 use super::{FAST, simulate, simulate_after};
 
 const MS: u64 = 1_000_000;
@@ -36,20 +34,6 @@ fn a_deep_queue_on_a_full_link_keeps_the_throughput_and_the_leader() {
         assert!(deep_per_s >= 0.8 * short_per_s, "{system}: {deep_per_s} against {short_per_s}");
         let [few, many] = [short, deep].map(|run| run.samples.last().unwrap().census.elections);
         assert_eq!(few, many, "{system}: elections");
-    }
-}
-
-/// A queue would grow throughout the warm-up. Now and then a request waits for four syncs instead of two, and with timed steps, chance
-/// would decide whether that falls into so short a window.
-#[test]
-fn near_replicas_with_slow_syncs_keep_up_while_their_disks_and_cores_have_room() {
-    for (system, warmup, p99_ms) in
-        [("gossip", "1600ms", 200), ("dynamo", "1600ms", 200), ("epaxos", "3s", 500)]
-    {
-        let cell = format!("system = '{system}'\nkeys = 10000\nload = 'open:40k'");
-        let row = simulate_after(warmup, "speed = 20\nsync = '50ms'", 1, "300ms", &cell).row;
-        assert!(row.response_ns.p99.is_some_and(|ns| ns < p99_ms * MS), "{system}: {:?}", row.response_ns);
-        assert!(row.errors == 0 && !row.reasons.contains(&Reason::GeneratorBound), "{system}: {row:?}");
     }
 }
 
