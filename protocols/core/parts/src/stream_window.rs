@@ -4,6 +4,8 @@
 //! window is what the peer has acknowledged in a recent period, and a little more. So it grows as in slow start
 //! while a round trip is shorter than the period, and a full link has a queue of about one period. Unlike a
 //! [`BulkWindow`](crate::bulk_window::BulkWindow), it may use the whole link. No safety argument depends on its size.
+//!
+//! A period in which the sender had too little to send says nothing about the peer, so it does not shrink the window.
 
 use std::time::Duration;
 
@@ -18,16 +20,28 @@ pub struct StreamWindow {
     period_ends_at: Time,
     in_this_period: usize,
     in_last_period: usize,
+    had_room: bool,
 }
 
 impl StreamWindow {
     /// The peer has acknowledged so many further bytes, or none.
     pub fn acknowledge(&mut self, now: Time, bytes: usize, period: Duration) {
         if now >= self.period_ends_at {
-            let in_last_period = if now < self.period_ends_at + period { self.in_this_period } else { 0 };
-            *self = Self { period_ends_at: now + period, in_this_period: 0, in_last_period };
+            let in_last_period = if self.had_room {
+                self.in_this_period.max(self.in_last_period)
+            } else if now < self.period_ends_at + period {
+                self.in_this_period
+            } else {
+                0
+            };
+            *self = Self { period_ends_at: now + period, in_this_period: 0, in_last_period, had_room: false };
         }
         self.in_this_period += bytes;
+    }
+
+    /// The window does not hold the sender back at present.
+    pub const fn note_room(&mut self) {
+        self.had_room = true;
     }
 
     /// The bytes that may be unacknowledged.
@@ -51,5 +65,20 @@ mod tests {
             },
         );
         assert_eq!(sizes, [0, 500, 1000, 1000, 1000, 300, 7, 1]);
+    }
+
+    #[test]
+    fn only_a_period_without_room_shrinks_the_window() {
+        let mut window = StreamWindow::default();
+        let sizes = [(0, 900, true), (500, 10, true), (600, 20, false), (700, 30, false)].map(
+            |(ns, bytes, has_room)| {
+                window.acknowledge(Time(ns), bytes, Duration::from_nanos(100));
+                if has_room {
+                    window.note_room();
+                }
+                window.bytes() - BYTES_MIN
+            },
+        );
+        assert_eq!(sizes, [900, 900, 900, 30]);
     }
 }

@@ -58,10 +58,9 @@ impl GossipStore {
         let Cursor { life, position } = digest.cursor;
         let is_current = mutant!(life == self.life, "gossip: a cursor of an earlier life counts", true);
         let position = if is_current { position.min(self.registers.end()) } else { 0 };
-        let replicas = self.seat.members.len();
         let peer = &mut self.peers[usize::from(from.0)];
         peer.knowledge.merge(&digest.knowledge);
-        peer.note_received(now, position, replicas, &self.config);
+        peer.note_received(now, position, &self.config);
         position
     }
 
@@ -87,22 +86,23 @@ impl GossipStore {
         let mut writes =
             ItemsBuilder::with_capacity(expected_bytes.min(bytes_max + self.registers.mean_bytes()));
         let lacks = |write: &Write| write.origin != to && !write.is_covered_by(&peer.knowledge);
-        let mut size = Size::default();
+        let mut own_bytes = 0;
         for (examined, register) in self.registers.after(after.position, lacks).enumerate() {
             if examined == examined_max || writes.bytes() >= bytes_max {
                 until = register.position - 1;
                 break;
             }
             if lacks(&register.write) {
+                let bytes_before = writes.bytes();
                 writes.push(&register.key, &register.write);
                 if register.write.origin == self.seat.me {
-                    size.own_bytes += writes.bytes() - size.bytes;
+                    own_bytes += writes.bytes() - bytes_before;
                 }
-                size.bytes = writes.bytes();
                 self.counts.exchanged += 1;
             }
         }
         let ends_feed = until == self.registers.end();
+        let size = Size::new(writes.bytes(), own_bytes, self.seat.members.len());
         peer.note_sent(until, size, ends_feed, &self.config);
         mutant!("gossip: every batch carries the sender's knowledge", ends_feed = true);
         let knowledge = ends_feed.then(|| self.knowledge.clone());

@@ -14,14 +14,25 @@ use super::feed::Position;
 use super::message::Cursor;
 use crate::Life;
 
-/// A replica may accept at least one byte for so many of its own writes that a peer takes in.
+/// A replica may accept at least one byte for so many of its own writes that it sends to a peer.
 const OWN_BYTES_PER_CREDIT: usize = 3;
 
-/// The bytes of a batch, and those of them that are the sender's own writes.
-#[derive(Clone, Copy, Debug, Default)]
+/// The bytes of a batch, and the bytes of client writes that the sender may accept for it.
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Size {
-    pub(super) bytes: usize,
-    pub(super) own_bytes: usize,
+    bytes: usize,
+    credit_bytes: usize,
+}
+
+impl Size {
+    /// Each of the `replicas` may accept an equal share of what a peer takes in. The feed has the writes of all of them but the peer,
+    /// so it then grows more slowly than it is sent, and the exchange ends.
+    ///
+    /// One of few writers in a large cluster gets more, or its clients would wait for a timeout. That share falls once its batches
+    /// have the writes of others.
+    pub(super) fn new(bytes: usize, own_bytes: usize, replicas: usize) -> Self {
+        Self { bytes, credit_bytes: bytes.div_ceil(replicas).max(own_bytes / OWN_BYTES_PER_CREDIT) }
+    }
 }
 
 #[derive(Debug)]
@@ -99,7 +110,7 @@ impl Peer {
         self.in_flight_bytes < self.window.bytes().min(config.window_bytes)
     }
 
-    /// A batch up to `until` is sent.
+    /// A batch up to `until` is sent. Its credit counts at once, because slow disks delay the acknowledgement although the peer keeps up.
     pub(super) fn note_sent(&mut self, until: Position, size: Size, ends_feed: bool, config: &Config) {
         (self.sent, self.has_asked) = (until, false);
         if size.bytes > 0 {
@@ -108,26 +119,24 @@ impl Peer {
         }
         if ends_feed {
             (self.is_open, self.credit_bytes) = (false, None);
+        } else if let Some(credit_bytes) = &mut self.credit_bytes {
+            *credit_bytes += size.credit_bytes;
         } else if !self.has_room(config) {
-            self.credit_bytes.get_or_insert(0);
+            self.credit_bytes = Some(self.in_flight.iter().map(|(_, size)| size.credit_bytes).sum());
         }
     }
 
-    /// The peer has taken in the feed up to `position`. Each of the `replicas` may accept an equal share of what the peer takes in.
-    /// The feed has the writes of all of them but the peer, so it then grows more slowly than it is sent, and the exchange ends.
-    ///
-    /// One of few writers in a large cluster gets more, or its clients would wait for a timeout. That share falls once the
-    /// peer acknowledges batches with the writes of others.
-    pub(super) fn note_received(&mut self, now: Time, position: Position, replicas: usize, config: &Config) {
+    /// The peer has taken in the feed up to `position`.
+    pub(super) fn note_received(&mut self, now: Time, position: Position, config: &Config) {
         self.sent = self.sent.max(position);
         while let Some((_, size)) = self.in_flight.pop_front_if(|(until, _)| *until <= position) {
-            let Size { bytes, own_bytes } = size;
-            self.in_flight_bytes -= bytes;
+            self.in_flight_bytes -= size.bytes;
             // The peer may be silent for two such periods before it no longer slows clients.
-            self.window.acknowledge(now, bytes, config.node.probe_interval / 2);
-            let share = bytes.div_ceil(replicas).max(own_bytes / OWN_BYTES_PER_CREDIT);
-            self.credit_bytes = self.credit_bytes.map(|credit_bytes| credit_bytes + share);
+            self.window.acknowledge(now, size.bytes, config.node.probe_interval / 2);
             self.acknowledged_at = Some(now);
+        }
+        if self.credit_bytes.is_none() {
+            self.window.note_room();
         }
     }
 
@@ -159,8 +168,7 @@ mod tests {
         let config = Config { window_bytes: 900, ..Config::default() };
         let credits = [900, 100].map(|own_bytes| {
             let mut peer = Peer::default();
-            peer.note_sent(1, Size { bytes: 900, own_bytes }, false, &config);
-            peer.note_received(Time(0), 1, 9, &config);
+            peer.note_sent(1, Size::new(900, own_bytes, 9), false, &config);
             peer.credit_bytes
         });
         assert_eq!(credits, [Some(300), Some(100)]);
