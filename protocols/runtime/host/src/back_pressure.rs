@@ -43,8 +43,10 @@ const BURST_TIME_MAX: Duration = Duration::from_millis(50);
 /// The limit of requests grows until bursts take this long, so it does not depend on the load before.
 const BURST_TIME_AIM: Duration = Duration::from_millis(40);
 /// Requests that a burst may always take. With fewer, its fixed costs would dominate.
-const BURST_REQUESTS_MIN: usize = 64;
-/// The same in bytes: the largest value.
+const BURST_REQUESTS_MIN: usize = 32;
+/// The limit of a replica that has not timed a burst yet.
+const BURST_REQUESTS_FIRST: usize = 128;
+/// Bytes that a burst may always take: the largest value.
 const BURST_BYTES_MIN: usize = 128 << 10;
 /// Commands that a burst of packed requests may take on a fast core.
 const BURST_COMMANDS_MAX: usize = 8 * BURST_INPUTS_MAX;
@@ -130,7 +132,7 @@ impl BackPressure {
             bytes_max,
             requested: MeanSize::default(),
             answered: MeanSize::default(),
-            requests_max: 2 * BURST_REQUESTS_MIN,
+            requests_max: BURST_REQUESTS_FIRST,
             requests: 0,
             packed: 0,
             last_packed: 0,
@@ -318,6 +320,6 @@ mod tests {
         };
         assert_eq!(bursts(2)[20..], [1024; 80]);
         assert_eq!([bursts(180), bursts(220)].map(|bursts| bursts[99]), [222, 181]);
-        assert_eq!(bursts(1000)[1..], [64; 99]);
+        assert_eq!(bursts(2000)[2..], [32; 98]);
     }
 }
