@@ -11,12 +11,13 @@
 //!   values  (1) := (status u8, value_bytes u32, value)     count times
 //!   refused (2) := reason u8 (0 not leader, 1 busy, 2 conflict), leader u16 (65535 unknown)
 //!   moved   (3) := the same; session, first, index and count are 0
-//!   unordered values (4), unordered digests (5) := as values
+//!   unordered values (4), unordered digests (5), digests (6) := as values
 //! ```
 //!
 //! `view` is 0 if the commands' entry is committed. Otherwise the entry was executed tentatively in view `view - 1`.
 //!
-//! A read that is to be answered without ordering it has its [`Form`] in place of the proof.
+//! A read that is to be answered without ordering it has its [`Form`] in place of the proof. If it is ordered later, that replica
+//! answers in the same form, unless it has since got the request with a proof, or the leader has changed.
 //!
 //! `refused` names commands that were not executed: the client sends them again with the same numbers, to the leader or later.
 //! `moved` says that this replica does not lead any more: the client sends its unanswered commands to another replica.
@@ -36,6 +37,7 @@ const REFUSED: u8 = 2;
 const MOVED: u8 = 3;
 const UNORDERED_VALUES: u8 = 4;
 const UNORDERED_DIGESTS: u8 = 5;
+const DIGESTS: u8 = 6;
 /// Bytes of an answer before its body.
 pub const ANSWER_HEADER_BYTES: usize = 41;
 /// Offsets of fields in the header.
@@ -47,7 +49,7 @@ const UNKNOWN_LEADER: u16 = u16::MAX;
 /// Longest value that is compared whole, in bytes. At 256 bytes, digests cost as much CPU time as they save.
 const SHORT_VALUE_BYTES_MAX: Knob = Knob { usual: 1024, tiny: 4 };
 
-/// How a replica answers a read that is not ordered.
+/// How a replica answers a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
     /// With its values.
@@ -143,8 +145,10 @@ pub struct Answer<'a> {
     pub index: Index,
     /// The view in which the entry was executed tentatively; `None` if it is committed.
     pub tentative_in: Option<Term>,
-    /// What the values of an unordered read are; `None` for any other answer.
-    pub unordered_in: Option<Form>,
+    /// Whether it answers reads that were not ordered.
+    pub is_unordered: bool,
+    /// What its values are.
+    pub form: Form,
     /// The results, or the reason why there are none.
     pub body: AnswerBody<'a>,
 }
@@ -218,11 +222,8 @@ fn split_answer(bytes: &[u8]) -> Result<(Answer<'_>, &[u8]), WireError> {
         count,
         index: Index(le_u64(bytes, 17)),
         tentative_in: le_u64(bytes, VIEW_AT).checked_sub(1).map(Term),
-        unordered_in: match bytes[0] {
-            UNORDERED_VALUES => Some(Form::Values),
-            UNORDERED_DIGESTS => Some(Form::Digests),
-            _ => None,
-        },
+        is_unordered: matches!(bytes[0], UNORDERED_VALUES | UNORDERED_DIGESTS),
+        form: if matches!(bytes[0], DIGESTS | UNORDERED_DIGESTS) { Form::Digests } else { Form::Values },
         body: answer_body(bytes[0], count as usize, body)?,
     };
     Ok((answer, &bytes[ANSWER_HEADER_BYTES + body_bytes..]))
@@ -234,7 +235,7 @@ fn answer_body(kind: u8, count: usize, body: &[u8]) -> Result<AnswerBody<'_>, Wi
         WRITTEN if count.checked_mul(OUTCOME_BYTES) == Some(body.len()) => {
             Ok(AnswerBody::Written(Outcomes(body)))
         }
-        VALUES | UNORDERED_VALUES | UNORDERED_DIGESTS => {
+        VALUES | DIGESTS | UNORDERED_VALUES | UNORDERED_DIGESTS => {
             let mut rest = body;
             for _ in 0..count {
                 rest = split_value(rest).ok_or_else(|| malformed.clone())?.2;
@@ -321,6 +322,11 @@ impl AnswerBuilder {
             Form::Values => UNORDERED_VALUES,
             Form::Digests => UNORDERED_DIGESTS,
         };
+    }
+
+    /// Marks the answer to ordered queries just begun as one with digests.
+    pub fn mark_digests(&mut self) {
+        self.bytes[self.answer_at] = DIGESTS;
     }
 
     /// Adds the next query's result.

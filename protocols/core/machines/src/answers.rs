@@ -1,9 +1,9 @@
 //! The frames that a service writes its answers to.
 
 use bytes::Bytes;
-use qlab_kernel::client::{ANSWER_HEADER_BYTES, AnswerBuilder};
+use qlab_kernel::client::{ANSWER_HEADER_BYTES, AnswerBuilder, Form};
 use qlab_kernel::limits::FRAME_BYTES_MAX;
-use qlab_kernel::{Index, Reply, ReplyBody, Sequence, SessionId};
+use qlab_kernel::{Burst, Index, Reply, ReplyBody, Sequence, SessionId};
 
 /// Answers share a frame up to this size. A client sees none of them before the frame's end, so on a slow link
 /// it would take a long frame for silence.
@@ -32,9 +32,39 @@ pub trait Answers {
         self.room(session, bytes)
     }
 
+    /// The ordered reads of a session whose long values it wants as digests.
+    fn digested(&self, _session: SessionId) -> Digested {
+        Digested::default()
+    }
+
     /// Counts bytes that are hashed for an answer as if they were in it. Returns false if the client cannot take so many.
     fn charge(&mut self, _session: SessionId, _bytes: usize) -> bool {
         true
+    }
+}
+
+/// The numbers of a session's reads for which another replica sends the long values: from the last request that has asked for values, to
+/// the last one that has asked for digests. So a request that is repeated with a proof gets values, whatever follows it. A change of the
+/// leader must reset this.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Digested {
+    from: Sequence,
+    until: Sequence,
+}
+
+impl Digested {
+    /// The commands of a request have come in this form.
+    #[must_use]
+    pub fn after(self, burst: &Burst<'_>, form: Form) -> Self {
+        let end = Sequence(burst.first.0.saturating_add(burst.count.into()));
+        match form {
+            Form::Values => Self { from: self.from.max(end), ..self },
+            Form::Digests => Self { until: self.until.max(end), ..self },
+        }
+    }
+
+    pub(crate) fn form(self, number: Sequence) -> Form {
+        if (self.from..self.until).contains(&number) { Form::Digests } else { Form::Values }
     }
 }
 

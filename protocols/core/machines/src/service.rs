@@ -242,14 +242,22 @@ impl<M: Machine> Service<M> {
             unordered_in.is_none() || self.tentative.is_none(),
             "an unordered read must see only committed entries"
         );
+        let digested = answers.digested(session);
         let mut answer: Option<&mut AnswerBuilder> = None;
         for (sequence, command) in queries {
             let value = self.machine.query(command);
-            if unordered_in == Some(Form::Digests) && is_long_value(&value.bytes) {
+            if is_long_value(&value.bytes) && unordered_in.unwrap_or(digested.form(sequence)) == Form::Digests
+            {
                 answer = None;
-                if !self.answer_digest((session, sequence), value.status, &value.bytes, answers) {
-                    return;
+                let Some(digest) = digest_for(session, &value.bytes, answers) else { return };
+                let Some(fresh) = answers.room(session, value_bytes(digest.len())) else { return };
+                self.begin_values((session, sequence), fresh);
+                if unordered_in.is_some() {
+                    fresh.mark_unordered(Form::Digests);
+                } else {
+                    fresh.mark_digests();
                 }
+                fresh.push_value(value.status, &digest);
                 continue;
             }
             let bytes = &value.bytes[..];
@@ -261,8 +269,7 @@ impl<M: Machine> Service<M> {
                     else {
                         return;
                     };
-                    fresh.begin_values(session, sequence, self.chain.index);
-                    self.tentative.iter().for_each(|tentative| fresh.mark_tentative(tentative.view));
+                    self.begin_values((session, sequence), fresh);
                     if unordered_in.is_some() {
                         fresh.mark_unordered(Form::Values);
                     }
@@ -274,23 +281,9 @@ impl<M: Machine> Service<M> {
         }
     }
 
-    /// Answers a query with the digest of its long value. Returns false if the client cannot take it.
-    fn answer_digest(
-        &self,
-        (session, sequence): (SessionId, Sequence),
-        status: u8,
-        value: &[u8],
-        answers: &mut impl Answers,
-    ) -> bool {
-        if !answers.charge(session, value.len()) {
-            return false;
-        }
-        let digest = long_value_digest(value).expect("the value is long");
-        let Some(answer) = answers.room(session, value_bytes(digest.len())) else { return false };
-        answer.begin_values(session, sequence, self.chain.index);
-        answer.mark_unordered(Form::Digests);
-        answer.push_value(status, &digest);
-        true
+    fn begin_values(&self, (session, first): (SessionId, Sequence), answer: &mut AnswerBuilder) {
+        answer.begin_values(session, first, self.chain.index);
+        self.tentative.iter().for_each(|tentative| answer.mark_tentative(tentative.view));
     }
 
     fn decode(image: Image) -> Result<Self, WireError> {
@@ -303,6 +296,11 @@ impl<M: Machine> Service<M> {
         let machine = M::restore(sections)?;
         Ok(Self { machine, sessions, chain: Chain { index, hash }, tentative: None })
     }
+}
+
+/// The digest of a long value; `None` if the client cannot take so many bytes.
+fn digest_for(session: SessionId, value: &[u8], answers: &mut impl Answers) -> Option<[u8; 32]> {
+    answers.charge(session, value.len()).then(|| long_value_digest(value))?
 }
 
 /// A burst's commands in pieces of at most [`OUTCOMES_MAX`]: the first number and the length of each.

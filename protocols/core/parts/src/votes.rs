@@ -17,6 +17,11 @@
 //! were lost or left out, and stay for 2ᵏ entries. So they match once 2ᵏ entries take longer than the delays differ. Ranks end at 20, which assumes
 //! that neither that difference nor the time between two retries holds 2¹⁹ entries.
 //!
+//! An ordered read of a long value costs one copy too. A replica answers it in the form of its unordered attempt, so the backups send
+//! digests, and the leader the value. A digest is a vote like any other, but the client accepts only once it has a value with that digest.
+//! If the leader sends none, the client repeats the request to all replicas, which asks them for the value. Its further reads do the same
+//! for a while that doubles each time.
+//!
 //! Replicas can only vote on commands that the client has requested, and the client limits those: no replica can make this table
 //! grow.
 
@@ -36,7 +41,7 @@ use qlab_kernel::knob::Knob;
 use self::frames::Frames;
 use self::slot::{ReplicaResult, ResultBody, Slot};
 use self::unordered::{End, Experience, Readers, Tally, Vote};
-use qlab_kernel::client::{Answer, AnswerBody, Outcomes, Values, answers};
+use qlab_kernel::client::{Answer, AnswerBody, Form, Outcomes, Values, answers};
 use qlab_kernel::limits::{SESSION_WINDOW, SESSIONS_MAX};
 use qlab_kernel::wire::WireError;
 use qlab_kernel::{Burst, NodeId, NodeSet, Refusal, Request, Sequence, SessionId, Time};
@@ -58,6 +63,8 @@ pub struct Votes {
     /// The leader that each replica named last.
     named_leaders: Vec<Option<NodeId>>,
     leader: Option<NodeId>,
+    /// The same, even if it is forgotten.
+    last_leader: Option<NodeId>,
     /// The replicas that still name a leader that has been replaced.
     outdated: NodeSet,
     unordered_reads: bool,
@@ -88,6 +95,7 @@ impl Votes {
             begun: VecDeque::new(),
             named_leaders: vec![None; replicas],
             leader: None,
+            last_leader: None,
             outdated: NodeSet::EMPTY,
             unordered_reads: false,
             experience: Experience::default(),
@@ -114,12 +122,14 @@ impl Votes {
     /// The same if only these replicas can be readers.
     pub fn asked_among(&mut self, request: &Request, replicas: NodeSet) -> Option<Readers> {
         let (Request::Write(batch) | Request::Read(batch)) = request;
-        let (mut is_new, mut given_up) = (true, None);
+        let (mut is_new, mut lacks_value) = (true, false);
+        let replier =
+            self.last_leader.filter(|_| self.unordered_reads && matches!(request, Request::Read(_)));
         for burst in batch.bursts() {
-            is_new &= self.ring(burst.session).ask(&burst, &mut given_up);
+            is_new &= self.ring(burst.session).ask(&burst, replier, &mut lacks_value);
         }
-        if let Some(tally) = &given_up {
-            self.experience.note_given_up(tally);
+        if lacks_value {
+            self.experience.distrust_replier();
         }
         if !self.unordered_reads
             || !is_new
@@ -171,7 +181,9 @@ impl Votes {
             let Some(ring) = self.sessions.get_mut(session) else { continue };
             for (number, slot) in (ring.base..).zip(&mut ring.slots) {
                 if let Some(tally) = slot.unordered.take() {
-                    self.experience.note_given_up(&tally);
+                    if tally.lacks_value() {
+                        self.experience.distrust_replier();
+                    }
                     self.frames.refuse(*session, Sequence(number), 1, Refusal::Conflict);
                 }
             }
@@ -261,15 +273,13 @@ impl Votes {
             AnswerBody::Refused(Refusal::Busy) => self.count_busy(from, answer),
             AnswerBody::Refused(Refusal::Conflict) => self.count_conflict(from, answer),
             AnswerBody::Written(outcomes) => self.count_outcomes(from, answer, outcomes),
-            AnswerBody::Values(values) => match answer.unordered_in {
-                Some(form) => {
-                    for (number, (status, bytes)) in numbers(answer).zip(values.iter()) {
-                        let vote = Vote { index: answer.index, status, form, bytes };
-                        self.count_unordered(from, (answer.session, number), Some(&vote));
-                    }
+            AnswerBody::Values(values) if answer.is_unordered => {
+                for (number, (status, bytes)) in numbers(answer).zip(values.iter()) {
+                    let vote = Vote { index: answer.index, status, form: answer.form, bytes };
+                    self.count_unordered(from, (answer.session, number), Some(&vote));
                 }
-                None => self.count_values(from, answer, values),
-            },
+            }
+            AnswerBody::Values(values) => self.count_values(from, answer, values),
         }
     }
 
@@ -282,9 +292,11 @@ impl Votes {
         }
         self.outdated.remove(from);
         let Some(leader) = leader.filter(|leader| Some(*leader) != self.leader) else { return };
-        if self.naming(leader).difference(self.outdated).len() >= self.matching
-            && let Some(former) = self.leader.replace(leader)
-        {
+        if self.naming(leader).difference(self.outdated).len() < self.matching {
+            return;
+        }
+        self.last_leader = Some(leader);
+        if let Some(former) = self.leader.replace(leader) {
             // Otherwise a Byzantine replica could side with two correct ones in turn, and each change would restart the timeouts.
             self.outdated = self.outdated.union(self.naming(former));
         }
@@ -327,21 +339,35 @@ impl Votes {
                 status: outcome.status,
                 body: ResultBody::Number(outcome.number),
             };
-            if ring.slot(number).is_some_and(|slot| slot.vote(from, &result, self.matching)) {
+            let Some(slot) = ring.slot(number) else { continue };
+            if slot.vote(from, &result, self.matching) {
                 self.frames.push_outcome(answer.session, number, answer.index, outcome);
+                slot.close();
             }
         }
     }
 
     fn count_values(&mut self, from: NodeId, answer: &Answer<'_>, values: Values<'_>) {
         let Some(ring) = self.sessions.get_mut(&answer.session) else { return };
-        for (number, (status, value)) in numbers(answer).zip(values.iter()) {
-            let (index, view, body) = (answer.index, answer.tentative_in, ResultBody::of_value(value));
-            let result = ReplicaResult { index, view, status, body };
-            let Some(slot) = ring.slot(number) else { continue };
-            if slot.vote(from, &result, self.matching) {
-                self.frames.push_value(answer.session, number, answer.index, status, value);
-            }
+        for (number, (status, bytes)) in numbers(answer).zip(values.iter()) {
+            let Some(slot) = ring.slot(number).filter(|slot| !slot.is_answered()) else { continue };
+            let Some(body) = ResultBody::of_read(bytes, answer.form) else { continue };
+            let result = ReplicaResult { index: answer.index, view: answer.tentative_in, status, body };
+            let is_accepted = slot.vote(from, &result, self.matching);
+            let value = match (answer.form, &result.body) {
+                (Form::Values, _) if is_accepted => bytes,
+                (Form::Values, ResultBody::Digest(digest)) if slot.replier == Some(from) => {
+                    slot.keep(*digest, bytes);
+                    continue;
+                }
+                (Form::Digests, ResultBody::Digest(digest)) if is_accepted => {
+                    let Some(value) = slot.await_value(digest) else { continue };
+                    value
+                }
+                _ => continue,
+            };
+            self.frames.push_value(answer.session, number, answer.index, status, value);
+            slot.close();
         }
     }
 
@@ -384,9 +410,9 @@ struct Ring {
 }
 
 impl Ring {
-    /// The client sends these commands. Returns whether it does so for the first time. Their unordered attempts end, and the last of these
-    /// is left in `given_up`.
-    fn ask(&mut self, burst: &Burst<'_>, given_up: &mut Option<Tally>) -> bool {
+    /// The client sends these commands. Returns whether it does so for the first time. Their unordered attempts end. Sets
+    /// `lacks_value` if one of them has had enough digests.
+    fn ask(&mut self, burst: &Burst<'_>, replier: Option<NodeId>, lacks_value: &mut bool) -> bool {
         if burst.opens_session() {
             return self.opening.get_or_insert_default().ask();
         }
@@ -401,9 +427,8 @@ impl Ring {
         for number in self.unsettled_numbers(burst.first, burst.count) {
             let slot = self.slot(number).expect("an unsettled number has a slot");
             is_new &= slot.ask();
-            if slot.unordered.is_some() {
-                *given_up = slot.unordered.take();
-            }
+            slot.replier = replier;
+            *lacks_value |= slot.end_attempt();
         }
         is_new
     }

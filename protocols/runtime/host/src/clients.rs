@@ -14,11 +14,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use qlab_kernel::client::AnswerBuilder;
+use qlab_kernel::client::{AnswerBuilder, Form};
 use qlab_kernel::limits::SESSIONS_CEILING;
 use qlab_kernel::{Batch, Index, NodeId, Refusal, Sequence, SessionId, Ticket};
 use qlab_machines::Answers;
-use qlab_machines::answers::SHARED_FRAME_BYTES;
+use qlab_machines::answers::{Digested, SHARED_FRAME_BYTES};
 use qlab_parts::SharedTable;
 use qlab_parts::parcel::Inbox;
 use qlab_transport::LinkId;
@@ -72,12 +72,18 @@ struct Route {
     reserved_answers: u32,
     /// The first entry that can give it another.
     next_entry: Index,
+    /// It holds while the leader has changed so often.
+    digested: (u64, Digested),
     taken: Taken,
 }
 
 impl Route {
-    const fn new(link: LinkId, awaited: Sequence, taken: Taken) -> Self {
-        Self { link, awaited, reserved_answers: 0, next_entry: Index::ZERO, taken }
+    const fn new(link: LinkId, awaited: Sequence, digested: (u64, Digested), taken: Taken) -> Self {
+        Self { link, awaited, reserved_answers: 0, next_entry: Index::ZERO, digested, taken }
+    }
+
+    fn digested(&self, leader_changes: u64) -> Digested {
+        if self.digested.0 == leader_changes { self.digested.1 } else { Digested::default() }
     }
 }
 
@@ -166,20 +172,23 @@ impl Clients {
 
     /// Routes the answers of the sessions in a request to the connection over which it came. Returns whether
     /// the request only repeats commands that were taken.
-    pub(crate) fn set_routes(&mut self, client: LinkId, batch: &Batch) -> bool {
+    pub(crate) fn set_routes(&mut self, client: LinkId, batch: &Batch, form: Form) -> bool {
         let mut is_repeated = true;
         for burst in batch.bursts() {
             let awaited = burst.settled.min(burst.first);
-            let route = |taken| Route::new(client, awaited, taken);
+            let changes = self.leader_changes;
+            let route = |digested: Digested, taken| {
+                Route::new(client, awaited, (changes, digested.after(&burst, form)), taken)
+            };
             if let Some(known) = self.routes.use_entry(&burst.session) {
                 is_repeated &= known.taken.note(&burst, self.leader_changes);
                 self.is_rerouted |= known.link != client;
-                *known = route(std::mem::take(&mut known.taken));
+                *known = route(known.digested(changes), std::mem::take(&mut known.taken));
                 continue;
             }
             let mut taken = Taken::default();
             is_repeated &= taken.note(&burst, self.leader_changes);
-            self.add_route(burst.session, route(taken));
+            self.add_route(burst.session, route(Digested::default(), taken));
         }
         is_repeated
     }
@@ -191,7 +200,8 @@ impl Clients {
         }
         match self.routes.use_entry(&session) {
             Some(known) => known.link = client,
-            None => self.add_route(session, Route::new(client, Sequence::ZERO, Taken::default())),
+            None => self
+                .add_route(session, Route::new(client, Sequence::ZERO, Default::default(), Taken::default())),
         }
     }
 
@@ -339,6 +349,11 @@ impl Answers for Clients {
         self.frame(client, bytes)
     }
 
+    fn digested(&self, session: SessionId) -> Digested {
+        let route = self.answers_every_session.then(|| self.routes.get(&session)).flatten();
+        route.map_or_else(Digested::default, |route| route.digested(self.leader_changes))
+    }
+
     fn charge(&mut self, session: SessionId, bytes: usize) -> bool {
         let client =
             self.route(session).filter(|client| self.fits(*client, bytes, self.limit_without_reserve()));
@@ -390,9 +405,9 @@ mod tests {
         let (mut clients, session) = (Clients::new(false), SessionId::owned(0, 7));
         (1..=2).for_each(|link| clients.connect(LinkId(link), 0));
         let full = BTreeSet::from([LinkId(1)]);
-        clients.set_routes(LinkId(1), &opening(std::iter::once(session)));
+        clients.set_routes(LinkId(1), &opening(std::iter::once(session)), Form::Values);
         assert_eq!([(); 2].map(|()| clients.note_backed_up(&full)), [Some(vec![session]), None]);
-        clients.set_routes(LinkId(2), &opening(std::iter::once(session)));
+        clients.set_routes(LinkId(2), &opening(std::iter::once(session)), Form::Values);
         assert_eq!(clients.note_backed_up(&full), Some(vec![]));
         assert!(!clients.has_drained(&full) && clients.has_drained(&BTreeSet::new()));
     }
@@ -402,14 +417,14 @@ mod tests {
         let mut clients = Clients::new(false);
         let (victim, flooder) = (SessionId::owned(1, 7), LinkId(2));
         (1..=3).for_each(|owner| clients.connect(LinkId(owner), owner as usize));
-        clients.set_routes(LinkId(1), &opening(std::iter::once(victim)));
+        clients.set_routes(LinkId(1), &opening(std::iter::once(victim)), Form::Values);
         for batch in 0..5 {
             let flood = (0..ROUTES_MAX as u64 / 4).map(|number| SessionId::owned(2, batch << 32 | number));
-            clients.set_routes(flooder, &opening(flood));
+            clients.set_routes(flooder, &opening(flood), Form::Values);
         }
         assert_eq!(clients.route(victim), Some(LinkId(1)));
         let newcomer = SessionId::owned(3, 1);
-        clients.set_routes(LinkId(3), &opening(std::iter::once(newcomer)));
+        clients.set_routes(LinkId(3), &opening(std::iter::once(newcomer)), Form::Values);
         assert_eq!(clients.route(newcomer), Some(LinkId(3)), "other clients can still add routes");
     }
 
@@ -425,9 +440,32 @@ mod tests {
         for _ in 0..2 {
             store.query(&Batch::of(reader, Sequence(1), &[&get[..]; 500]), Some(Form::Digests), &mut clients);
             let frames = Vec::from_iter(clients.take_frames());
-            let forms = Vec::from_iter(answers(&frames[0].1).map(|answer| answer.unwrap().unordered_in));
-            assert_eq!(forms, [Some(Form::Digests); 17]);
+            let forms = Vec::from_iter(answers(&frames[0].1).map(|answer| answer.unwrap().form));
+            assert_eq!(forms, [Form::Digests; 17]);
         }
+    }
+
+    #[test]
+    fn an_ordered_read_gets_a_digest_until_it_is_repeated_or_the_leader_changes() {
+        let (mut store, writer, reader) = (Service::<Kv>::default(), SessionId(1), SessionId::owned(0, 7));
+        let put = Command::Put { key: b"k", value: &[7; 2000] }.to_bytes();
+        store.apply(Index(1), &opening(std::iter::once(writer)), &mut NoClients);
+        store.apply(Index(2), &Batch::of(writer, Sequence(1), &[&put]), &mut NoClients);
+        let read = |number| Batch::of(reader, Sequence(number), &[&Command::Get { key: b"k" }.to_bytes()]);
+        let mut clients = Clients::new(true);
+        clients.connect(LinkId(1), 0);
+        let form = |clients: &mut Clients, number| {
+            store.query(&read(number), None, clients);
+            let (_, frame) = clients.take_frames().next().unwrap();
+            answers(&frame).last().unwrap().unwrap().form
+        };
+        clients.set_routes(LinkId(1), &read(1), Form::Digests);
+        assert_eq!([1, 2].map(|number| form(&mut clients, number)), [Form::Digests, Form::Values]);
+        clients.set_routes(LinkId(1), &read(1), Form::Values);
+        clients.set_routes(LinkId(1), &read(2), Form::Digests);
+        assert_eq!([1, 2].map(|number| form(&mut clients, number)), [Form::Values, Form::Digests]);
+        qlab_driver::Clients::moved(&mut clients, Some(NodeId(1)));
+        assert_eq!(form(&mut clients, 2), Form::Values);
     }
 
     #[test]
@@ -444,7 +482,7 @@ mod tests {
             for link in (0..links).chain([100]) {
                 let session = SessionId::owned(u16::from(link == 100), link);
                 let batch = Batch::of(session, Sequence(1), &vec![&get[..]; reads]);
-                clients.set_routes(LinkId(link), &batch);
+                clients.set_routes(LinkId(link), &batch, Form::Values);
                 store.query(&batch, None, &mut clients);
             }
             let (other, own): (Vec<_>, Vec<_>) = clients.take_frames().partition(|(link, _)| link.0 == 100);
@@ -467,11 +505,13 @@ mod tests {
         store.apply(Index(2), &write(1), &mut NoClients);
         let mut clients = Clients { connection_bytes_max: LIMIT, ..Clients::new(true) };
         clients.connect(link, 0);
-        clients.set_routes(link, &read(idle, 1, 300));
+        clients.set_routes(link, &read(idle, 1, 300), Form::Values);
         let mut queued = 0;
         for entry in 3..13 {
             clients.note_queues(|_| queued);
-            [read(reader, 301, 1), write(2)].iter().for_each(|retry| _ = clients.set_routes(link, retry));
+            [read(reader, 301, 1), write(2)]
+                .iter()
+                .for_each(|retry| _ = clients.set_routes(link, retry, Form::Values));
             for session in [stranger, reader, idle] {
                 store.query(&read(session, 1, 300), None, &mut clients);
             }
@@ -507,7 +547,7 @@ mod tests {
                 clients.queued.insert(link, CLIENT_QUEUE_BYTES / 2);
                 for entry in 1_100..2_100 {
                     if entry % 200 == delay {
-                        clients.set_routes(link, &read);
+                        clients.set_routes(link, &read, Form::Values);
                     }
                     if entry % gap == 0
                         && let Some(answer) =
@@ -546,9 +586,9 @@ mod tests {
         };
         let recognised = |meanwhile: &dyn Fn(&mut Clients)| {
             let mut clients = Clients::new(false);
-            assert!((1..=3).all(|number| !clients.set_routes(LinkId(1), &write(number))));
+            assert!((1..=3).all(|number| !clients.set_routes(LinkId(1), &write(number), Form::Values)));
             meanwhile(&mut clients);
-            [1, 9, 2, 3, 4, 3].map(|number| clients.set_routes(LinkId(2), &write(number)))
+            [1, 9, 2, 3, 4, 3].map(|number| clients.set_routes(LinkId(2), &write(number), Form::Values))
         };
         assert_eq!(recognised(&|_| {}), [true, false, true, true, false, false]);
         let afresh = [false, false, false, false, false, true];
@@ -562,7 +602,7 @@ mod tests {
         let put = Command::Put { key: b"k", value: b"v" }.to_bytes();
         let both = Batch::of(session, Sequence(1), &[&put, &put]);
         clients.connect(LinkId(1), 0);
-        clients.set_routes(LinkId(1), &both);
+        clients.set_routes(LinkId(1), &both, Form::Values);
         assert!(!store.repeat_outcomes(&both, &mut clients));
         store.apply(Index(1), &opening(std::iter::once(session)), &mut NoClients);
         store.apply(Index(2), &Batch::of(session, Sequence(1), &[&put]), &mut NoClients);
@@ -577,7 +617,7 @@ mod tests {
         for (answers_every_session, expected) in [(false, None), (true, Some(LinkId(3)))] {
             let (mut clients, session) = (Clients::new(answers_every_session), SessionId::owned(0, 7));
             (1..=3).for_each(|link| clients.connect(LinkId(link), 0));
-            clients.set_routes(LinkId(1), &opening(std::iter::once(session)));
+            clients.set_routes(LinkId(1), &opening(std::iter::once(session)), Form::Values);
             clients.disconnect(LinkId(1));
             assert_eq!(clients.route(session), expected);
         }

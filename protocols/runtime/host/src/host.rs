@@ -10,7 +10,7 @@ use anyhow::{Context, anyhow, ensure};
 use bytes::Bytes;
 use qlab_driver::News;
 use qlab_journal::{Counters, JournalThread, Pressure};
-use qlab_kernel::client::split_request;
+use qlab_kernel::client::{Form, split_request};
 use qlab_kernel::limits::BURST_INPUTS_MAX;
 use qlab_kernel::{Event, Index, Lane, Lsn, NodeId, NodeSet, Request, Sink, Ticket, Time, WireError};
 use qlab_os::model::{self, census};
@@ -244,7 +244,7 @@ impl Host<'_> {
             return self.endpoint.reject_client(from);
         }
         self.back_pressure.requested(batch.commands(), batch.len());
-        let is_repeated = self.clients.set_routes(from, batch);
+        let is_repeated = self.clients.set_routes(from, batch, self.form_of(&proof));
         self.tracer.arrived(&request);
         // Here a repeated write is ordered again: answers that clients compare must come from the same entry.
         if self.every_replica_answers {
@@ -260,6 +260,10 @@ impl Host<'_> {
             return;
         }
         self.replica.add_request(Ticket(from.0), request, proof);
+    }
+
+    fn form_of(&self, suffix: &[u8]) -> Form {
+        Form::of_suffix(suffix).filter(|_| self.every_replica_answers).unwrap_or(Form::Values)
     }
 
     /// Carries out the replica's effects. `until` limits a leader's execution, by the core's clock.

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use qlab_driver::Clients;
-use qlab_kernel::client::AnswerBuilder;
+use qlab_kernel::client::{AnswerBuilder, Form};
 use qlab_kernel::limits::FRAME_BYTES_MAX;
 use qlab_kernel::{Batch, Input, NodeId, Refusal, Request, SessionId, Ticket};
 use qlab_machines::Answers;
+use qlab_machines::answers::Digested;
 
 /// Number of a client in a world.
 pub type ClientNumber = u64;
@@ -17,7 +18,7 @@ pub type ClientNumber = u64;
 pub(crate) struct ClientAnswers {
     /// Whether sessions that sent no request to this replica are answered, too: all clients are connected to all replicas.
     answers_everyone: bool,
-    sessions: BTreeMap<SessionId, ClientNumber>,
+    sessions: BTreeMap<SessionId, (ClientNumber, Digested)>,
     builders: BTreeMap<ClientNumber, AnswerBuilder>,
     frames: Vec<(ClientNumber, Bytes)>,
 }
@@ -29,14 +30,18 @@ impl ClientAnswers {
 
     /// Whether the process accepts this input. The client of an accepted request is remembered for the answer.
     pub(crate) fn admits<M>(&mut self, input: &Input<M>) -> bool {
-        let Input::Request { ticket, request: Request::Write(batch) | Request::Read(batch), .. } = input
+        let Input::Request { ticket, request: Request::Write(batch) | Request::Read(batch), proof } = input
         else {
             return true;
         };
         // A client may only use its own sessions.
         let is_own = batch.belongs_to(ticket.0 as usize);
         if is_own {
-            self.sessions.extend(batch.bursts().map(|burst| (burst.session, ticket.0)));
+            let form = Form::of_suffix(proof).filter(|_| self.answers_everyone).unwrap_or(Form::Values);
+            for burst in batch.bursts() {
+                self.sessions
+                    .insert(burst.session, (ticket.0, self.digested(burst.session).after(&burst, form)));
+            }
         }
         is_own
     }
@@ -65,6 +70,7 @@ impl Clients for ClientAnswers {
     }
 
     fn moved(&mut self, leader: Option<NodeId>) {
+        self.sessions.values_mut().for_each(|(_, digested)| *digested = Digested::default());
         let clients: Vec<ClientNumber> = self.builders.keys().copied().collect();
         for client in clients {
             self.builder(client, 64).moved(leader);
@@ -74,8 +80,12 @@ impl Clients for ClientAnswers {
 
 impl Answers for ClientAnswers {
     fn room(&mut self, session: SessionId, bytes: usize) -> Option<&mut AnswerBuilder> {
-        let asked = self.sessions.get(&session).copied();
+        let asked = self.sessions.get(&session).map(|(client, _)| *client);
         let client = asked.or_else(|| self.answers_everyone.then(|| session.owner().into()))?;
         Some(self.builder(client, bytes))
+    }
+
+    fn digested(&self, session: SessionId) -> Digested {
+        self.sessions.get(&session).map_or_else(Digested::default, |(_, digested)| *digested)
     }
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use qlab_kernel::client::long_value_digest;
+use qlab_kernel::client::{Form, long_value_digest};
+use qlab_kernel::command::VALUE_BYTES_MAX;
 use qlab_kernel::{Index, NodeId, NodeSet, Term, mutant};
 
 use super::unordered::Tally;
@@ -31,8 +32,12 @@ pub(super) enum ResultBody<'a> {
 }
 
 impl<'a> ResultBody<'a> {
-    pub(super) fn of_value(value: &'a [u8]) -> Self {
-        long_value_digest(value).map_or(Self::Value(value), Self::Digest)
+    /// `None` for a digest of the wrong length.
+    pub(super) fn of_read(bytes: &'a [u8], form: Form) -> Option<Self> {
+        match form {
+            Form::Values => Some(long_value_digest(bytes).map_or(Self::Value(bytes), Self::Digest)),
+            Form::Digests => bytes.try_into().ok().map(Self::Digest),
+        }
     }
 }
 
@@ -50,6 +55,18 @@ pub(super) struct Slot {
     pub(super) unordered: Option<Tally>,
     /// The entry of each replica's latest vote of each rank.
     ranked: BTreeMap<(NodeId, u32), Index>,
+    /// The replica whose long value is kept until digests confirm it.
+    pub(super) replier: Option<NodeId>,
+    kept: Option<Box<Kept>>,
+    /// Whether enough replicas have agreed on a digest in this attempt, but not on the kept value.
+    lacks_value: bool,
+}
+
+/// The replier's latest long value.
+#[derive(Debug)]
+struct Kept {
+    digest: [u8; 32],
+    value: Box<[u8]>,
 }
 
 /// A result, and the replicas that returned it.
@@ -87,7 +104,17 @@ impl Slot {
         *self = Self { is_answered: true, is_asked: true, ..Self::default() };
     }
 
-    /// Counts a replica's result. Returns true when, for the first time, enough replicas have returned the same one: `matching`
+    pub(super) const fn is_answered(&self) -> bool {
+        self.is_answered
+    }
+
+    /// The command is sent again. Returns whether the last attempt has lacked only a value.
+    pub(super) fn end_attempt(&mut self) -> bool {
+        let unordered = self.unordered.take();
+        std::mem::take(&mut self.lacks_value) || unordered.is_some_and(|tally| tally.lacks_value())
+    }
+
+    /// Counts a replica's result, unless the slot is closed. Returns whether enough replicas have returned the same one: `matching`
     /// (f + 1) for committed results, 2f + 1 if some are tentative.
     pub(super) fn vote(&mut self, from: NodeId, result: &ReplicaResult<'_>, matching: usize) -> bool {
         if self.is_answered {
@@ -95,11 +122,18 @@ impl Slot {
         }
         self.count(from, result);
         mutant!("votes: a client accepts the result of a single replica", matching = 1);
-        if !self.is_accepted(from, matching) {
-            return false;
-        }
-        self.close();
-        true
+        self.is_accepted(from, matching)
+    }
+
+    pub(super) fn keep(&mut self, digest: [u8; 32], value: &[u8]) {
+        self.kept = (value.len() <= VALUE_BYTES_MAX).then(|| Box::new(Kept { digest, value: value.into() }));
+    }
+
+    /// Enough replicas agree on this digest. Returns its value if that is kept.
+    pub(super) fn await_value(&mut self, digest: &[u8; 32]) -> Option<&[u8]> {
+        let kept = self.kept.as_ref().filter(|kept| kept.digest == *digest);
+        self.lacks_value = kept.is_none();
+        kept.map(|kept| &*kept.value)
     }
 
     /// The replicas that have returned a result; `None` once one is accepted.

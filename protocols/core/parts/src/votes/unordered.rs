@@ -15,7 +15,7 @@ use qlab_kernel::client::{Form, long_value_digest};
 use qlab_kernel::{Index, NodeId, NodeSet, Time, mutant};
 
 /// The share of conflicts above which reads are ordered at once. Each conflict costs both kinds of read, and keeps a busy client from
-/// choosing its readers. Long values do not count: every replica sends the value of an ordered read, so the attempt is always worth it.
+/// choosing its readers. Long values do not count: the attempt is what asks the backups for digests.
 const CONFLICT_SHARE_MAX: f32 = 0.05;
 /// The share of long values on which the replier may be outvoted. That happens to a correct one while it is ahead of the others.
 const OUTVOTED_SHARE_MAX: f32 = 0.5;
@@ -76,10 +76,10 @@ impl Experience {
     /// An attempt has ended.
     pub(super) fn note(&mut self, tally: &Tally, is_conflict: bool) {
         if tally.is_of_long_value() {
-            let is_outvoted = is_conflict && tally.agreed().is_some();
+            let is_outvoted = is_conflict && tally.lacks_value();
             self.outvoted_share += (f32::from(is_outvoted) - self.outvoted_share) * LATEST_WEIGHT;
             if is_outvoted && self.outvoted_share > OUTVOTED_SHARE_MAX {
-                self.note_given_up(tally);
+                self.distrust_replier();
             }
         } else if !self.has_many_conflicts() {
             self.conflict_share += (f32::from(is_conflict) - self.conflict_share) * LATEST_WEIGHT;
@@ -89,9 +89,9 @@ impl Experience {
         }
     }
 
-    /// The client has stopped waiting for this attempt.
-    pub(super) fn note_given_up(&mut self, tally: &Tally) {
-        if tally.agreed().is_some() && self.distrusted_reads == 0 {
+    /// The replier has not sent a value on whose digest enough replicas agree.
+    pub(super) fn distrust_replier(&mut self) {
+        if self.distrusted_reads == 0 {
             self.distrusted_reads = DISTRUSTED_READS << self.failures.min(16);
             self.failures += 1;
         }
@@ -184,6 +184,11 @@ impl Tally {
     /// The result that 2f + 1 readers have returned.
     fn agreed(&self) -> Option<&Counted> {
         self.results.iter().find(|counted| counted.voters >= self.needed)
+    }
+
+    /// Whether only the value is missing, in an attempt that has not been accepted.
+    pub(super) fn lacks_value(&self) -> bool {
+        self.agreed().is_some()
     }
 
     /// Whether the result with the most votes is a long value.

@@ -38,9 +38,7 @@ impl Delivery {
 /// Whether a frame may be kept. If one of its answers must leave, the others cost little more.
 #[must_use]
 pub fn may_withhold(frame: &[u8]) -> bool {
-    answers(frame)
-        .flatten()
-        .all(|it| it.unordered_in.is_none() && it.body != AnswerBody::Refused(Refusal::Conflict))
+    answers(frame).flatten().all(|it| !it.is_unordered && it.body != AnswerBody::Refused(Refusal::Conflict))
 }
 
 /// The latest frames of answers to one connection.

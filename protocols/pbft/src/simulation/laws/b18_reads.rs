@@ -35,7 +35,7 @@ impl Reads {
     }
 
     pub(crate) fn answered(&mut self, from: NodeId, frame: &[u8], ledger: &Ledger) {
-        let unordered = answers(frame).map_while(Result::ok).filter(|answer| answer.unordered_in.is_some());
+        let unordered = answers(frame).map_while(Result::ok).filter(|answer| answer.is_unordered);
         for answer in unordered.filter(|_| !ledger.byzantine().contains(from)) {
             let (index, horizons) = (answer.index, self.asked.get(&(answer.session, answer.first.0)));
             let horizon = horizons.and_then(|horizons| horizons.get(&from)).copied().unwrap_or_default();

@@ -39,22 +39,33 @@ pub(crate) struct Clients {
     unordered: HashMap<(ClientNumber, SessionId, u64, Unordered), NodeSet>,
 }
 
-/// A status, whether the bytes are the digest of a long value, and the bytes.
-type Unordered = (u8, bool, Vec<u8>);
-
-fn unordered(Reply(_, _, status, bytes): Reply, form: Form) -> Unordered {
-    match long_value_digest(&bytes).filter(|_| form == Form::Values) {
-        Some(digest) => (status, true, digest.to_vec()),
-        None => (status, form == Form::Digests, bytes),
-    }
-}
+/// A status and a result.
+type Unordered = (u8, Content);
 
 /// An answer, the view in which the command was executed if that was done tentatively, and the replicas that sent it.
 type Sent = (Reply, Option<Term>, NodeSet);
 
-/// The answer to one command: whether it is a value, the index, the status, and the number or value.
+/// The answer to one command: the index, the status, and the result.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Reply(bool, u64, u8, Vec<u8>);
+struct Reply(u64, u8, Content);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Content {
+    Number(u64),
+    Value(Vec<u8>),
+    /// That of a long value.
+    Digest(Vec<u8>),
+}
+
+impl Content {
+    fn of(bytes: &[u8], form: Form) -> Self {
+        match (form, long_value_digest(bytes)) {
+            (Form::Digests, _) => Self::Digest(bytes.to_vec()),
+            (Form::Values, Some(digest)) => Self::Digest(digest.to_vec()),
+            (Form::Values, None) => Self::Value(bytes.to_vec()),
+        }
+    }
+}
 
 impl Clients {
     pub(crate) fn new(matching: usize) -> Self {
@@ -62,12 +73,9 @@ impl Clients {
     }
 
     pub(crate) fn answered(&mut self, client: ClientNumber, from: NodeId, frame: &[u8]) {
-        for (session, number, (view, form), reply) in items(frame) {
-            if let Some(form) = form {
-                self.unordered
-                    .entry((client, session, number, unordered(reply, form)))
-                    .or_default()
-                    .insert(from);
+        for (session, number, (view, is_unordered), reply) in items(frame) {
+            if is_unordered {
+                self.unordered.entry((client, session, number, (reply.1, reply.2))).or_default().insert(from);
                 continue;
             }
             let replies = self.received.entry((client, session, number)).or_default();
@@ -80,9 +88,8 @@ impl Clients {
 
     pub(crate) fn accepted(&self, client: ClientNumber, frame: &[u8]) -> Verdict {
         for (session, number, _, reply) in items(frame) {
-            let readers =
-                self.unordered.get(&(client, session, number, unordered(reply.clone(), Form::Values)));
-            if reply.0 && readers.is_some_and(|readers| readers.len() >= 2 * self.matching - 1) {
+            let readers = self.unordered.get(&(client, session, number, (reply.1, reply.2.clone())));
+            if readers.is_some_and(|readers| readers.len() >= 2 * self.matching - 1) {
                 continue;
             }
             let sent = self.received.get(&(client, session, number)).into_iter().flatten();
@@ -105,24 +112,24 @@ impl Clients {
     }
 }
 
-/// The view of a tentative answer, and the form of an unordered one.
-type Marks = (Option<Term>, Option<Form>);
+/// The view of a tentative answer, and whether it is unordered.
+type Marks = (Option<Term>, bool);
 
 /// All answers to commands in a frame, up to the first malformed one.
 fn items(frame: &[u8]) -> Vec<(SessionId, u64, Marks, Reply)> {
     let mut items = Vec::new();
     for answer in answers(frame).map_while(Result::ok) {
         let (session, numbers, index) = (answer.session, answer.first.0.., answer.index.0);
-        let marks = (answer.tentative_in, answer.unordered_in);
+        let marks = (answer.tentative_in, answer.is_unordered);
         match answer.body {
             AnswerBody::Written(outcomes) => {
                 items.extend(numbers.zip(outcomes.iter()).map(|(number, it)| {
-                    (session, number, marks, Reply(false, index, it.status, it.number.to_le_bytes().to_vec()))
+                    (session, number, marks, Reply(index, it.status, Content::Number(it.number)))
                 }))
             }
             AnswerBody::Values(values) => {
                 items.extend(numbers.zip(values.iter()).map(|(number, (status, value))| {
-                    (session, number, marks, Reply(true, index, status, value.to_vec()))
+                    (session, number, marks, Reply(index, status, Content::of(value, answer.form)))
                 }))
             }
             AnswerBody::Refused(_) | AnswerBody::Moved(_) => {}

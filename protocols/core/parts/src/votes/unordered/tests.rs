@@ -64,6 +64,29 @@ impl Client {
     fn digest(&mut self, from: u16, value: &[u8]) -> Option<Vec<u8>> {
         self.answer(from, |answer| answer.mark_unordered(Form::Digests), &long_value_digest(value).unwrap())
     }
+
+    /// An answer from entry 9.
+    fn ordered(&mut self, from: u16, form: Form, value: &[u8]) -> Option<Vec<u8>> {
+        let number = self.number;
+        self.take(from, |answer| {
+            answer.begin_values(SESSION, number, Index(9));
+            match form {
+                Form::Values => answer.push_value(0, value),
+                Form::Digests => {
+                    answer.mark_digests();
+                    answer.push_value(0, &long_value_digest(value).unwrap());
+                }
+            }
+        })
+    }
+}
+
+/// A client whose read has ended in a conflict, and is being ordered.
+fn after_conflict() -> Client {
+    let mut client = Client::new();
+    assert_eq!([client.digest(1, &[7; 2000]), client.digest(2, &[8; 2000])], [None, None]);
+    assert_eq!((client.digest(3, &[9; 2000]).unwrap(), client.repeat()), (b"conflict".to_vec(), None));
+    client
 }
 
 fn result(frame: &[u8]) -> Vec<u8> {
@@ -106,14 +129,37 @@ fn a_read_whose_first_three_answers_differ_is_ordered_after_as_long_again() {
     assert_eq!(client.votes.deadline(), Some(Time(20_000_000)));
     assert_eq!(client.advance(20).unwrap(), b"conflict");
     assert_eq!((client.repeat(), client.value(3, b"old")), (None, None));
-    let number = client.number;
-    let ordered = [0, 1].map(|from| {
-        client.take(from, |answer| {
-            answer.begin_values(SESSION, number, Index(9));
-            answer.push_value(0, b"new");
-        })
-    });
+    let ordered = [0, 1].map(|from| client.ordered(from, Form::Values, b"new"));
     assert_eq!(ordered, [None, Some(b"new".to_vec())]);
+}
+
+#[test]
+fn an_ordered_read_takes_the_leaders_value_before_or_after_the_digests() {
+    for order in [&[0, 1][..], &[1, 0], &[1, 2, 3, 0]] {
+        let mut client = after_conflict();
+        let form = |from| if from == 0 { Form::Values } else { Form::Digests };
+        let mut results = Vec::from_iter(order.iter().map(|from| client.ordered(*from, form(*from), LONG)));
+        assert_eq!(results.pop().unwrap().unwrap(), LONG);
+        assert!(results.iter().all(Option::is_none), "{order:?}");
+        assert_eq!(client.read().unwrap().replier, Some(NodeId(0)));
+    }
+}
+
+#[test]
+fn the_value_of_a_forgotten_leader_is_kept() {
+    let mut client = after_conflict();
+    client.votes.forget_leader();
+    assert_eq!((client.repeat(), client.ordered(0, Form::Values, LONG)), (None, None));
+    assert_eq!(client.ordered(1, Form::Digests, LONG).unwrap(), LONG);
+}
+
+#[test]
+fn an_ordered_read_with_a_wrong_value_of_the_leader_makes_all_replicas_send_values() {
+    let mut client = after_conflict();
+    assert_eq!(client.ordered(0, Form::Values, &[2; 2000]), None);
+    assert_eq!([1, 2, 3].map(|from| client.ordered(from, Form::Digests, LONG)), [None, None, None]);
+    assert_eq!((client.repeat(), client.ordered(1, Form::Values, LONG).unwrap()), (None, LONG.to_vec()));
+    assert_eq!(client.read().unwrap().replier, None);
 }
 
 #[test]
