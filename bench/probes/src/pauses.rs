@@ -118,8 +118,7 @@ fn watch(resolution: Resolution, asked: &Receiver<Question>) {
         if let Some(length_ns) = resolution.length_ns(last, now) {
             // After a pause all threads want to run, so that is when this one waits.
             let end_ns = monotonic_ns().saturating_sub(now.waited_ns - last.waited_ns);
-            let earliest_ns = pauses.last().map_or(0, |pause| pause.end);
-            pauses.push(end_ns.saturating_sub(length_ns).max(earliest_ns)..end_ns);
+            add(&mut pauses, end_ns.saturating_sub(length_ns)..end_ns);
         }
         last = now;
         match question {
@@ -130,6 +129,14 @@ fn watch(resolution: Resolution, asked: &Receiver<Question>) {
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }
+    }
+}
+
+/// Adds the part of a pause that follows the earlier ones. Its end is an estimate, and can lie before theirs.
+fn add(pauses: &mut Vec<Pause>, pause: Pause) {
+    let start = pause.start.max(pauses.last().map_or(0, |last| last.end));
+    if start < pause.end {
+        pauses.push(start..pause.end);
     }
 }
 
@@ -166,6 +173,13 @@ mod tests {
     use rustix::thread::sched_getcpu;
 
     use super::*;
+
+    #[test]
+    fn pauses_neither_overlap_nor_end_before_they_begin() {
+        let mut pauses = Vec::new();
+        [10..20, 15..30, 5..25, 40..50].into_iter().for_each(|pause| add(&mut pauses, pause));
+        assert_eq!(pauses, [10..20, 20..30, 40..50]);
+    }
 
     #[test]
     fn only_lateness_beyond_the_wait_for_a_processor_is_a_pause() {
