@@ -16,8 +16,8 @@
 //!
 //! `view` is 0 if the commands' entry is committed. Otherwise the entry was executed tentatively in view `view - 1`.
 //!
-//! A read that is to be answered without ordering it has its [`Form`] in place of the proof. If it is ordered later, that replica
-//! answers in the same form, unless it has since got the request with a proof, or the leader has changed.
+//! A read that is to be answered without ordering it has its [`Form`] in place of the proof. That replica then answers
+//! the session's ordered reads in the same form, until it gets a request with a proof, or the leader changes.
 //!
 //! `refused` names commands that were not executed: the client sends them again with the same numbers, to the leader or later.
 //! `moved` says that this replica does not lead any more: the client sends its unanswered commands to another replica.

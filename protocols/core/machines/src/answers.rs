@@ -43,13 +43,13 @@ pub trait Answers {
     }
 }
 
-/// The numbers of a session's reads for which another replica sends the long values: from the last request that has asked for values, to
-/// the last one that has asked for digests. So a request that is repeated with a proof gets values, whatever follows it. A change of the
-/// leader must reset this.
+/// The ordered reads of a session for which another replica sends the long values. There are such reads while the session's last request
+/// has asked for digests. One that has come with a proof gets values, whatever follows it. A change of the leader must reset this.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Digested {
+    is_wanted: bool,
+    /// The first number after those that have asked for values.
     from: Sequence,
-    until: Sequence,
 }
 
 impl Digested {
@@ -58,13 +58,13 @@ impl Digested {
     pub fn after(self, burst: &Burst<'_>, form: Form) -> Self {
         let end = Sequence(burst.first.0.saturating_add(burst.count.into()));
         match form {
-            Form::Values => Self { from: self.from.max(end), ..self },
-            Form::Digests => Self { until: self.until.max(end), ..self },
+            Form::Values => Self { is_wanted: false, from: self.from.max(end) },
+            Form::Digests => Self { is_wanted: true, ..self },
         }
     }
 
     pub(crate) fn form(self, number: Sequence) -> Form {
-        if (self.from..self.until).contains(&number) { Form::Digests } else { Form::Values }
+        if self.is_wanted && self.from <= number { Form::Digests } else { Form::Values }
     }
 }
 

@@ -17,7 +17,7 @@
 //! were lost or left out, and stay for 2ᵏ entries. So they match once 2ᵏ entries take longer than the delays differ. Ranks end at 20, which assumes
 //! that neither that difference nor the time between two retries holds 2¹⁹ entries.
 //!
-//! An ordered read of a long value costs one copy too. A replica answers it in the form of its unordered attempt, so the backups send
+//! An ordered read of a long value costs one copy too. A replica answers it in the form of the session's last unordered attempt, so the backups send
 //! digests, and the leader the value. A digest is a vote like any other, but the client accepts only once it has a value with that digest.
 //! If the leader sends none, the client repeats the request to all replicas, which asks them for the value. Its further reads do the same
 //! for a while that doubles each time.
@@ -138,9 +138,13 @@ impl Votes {
         {
             return None;
         }
-        let readers = self.experience.readers(replicas, self.leader)?;
+        let has_attempted = |burst: Burst<'_>| {
+            self.sessions.get(&burst.session).is_some_and(|ring| ring.attempted_under == self.leader)
+        };
+        let readers = self.experience.readers(replicas, self.leader, batch.bursts().all(has_attempted))?;
         for burst in batch.bursts() {
             let Some(ring) = self.sessions.get_mut(&burst.session) else { continue };
+            ring.attempted_under = self.leader;
             for number in ring.unsettled_numbers(burst.first, burst.count) {
                 if let Some(slot) = ring.slot(number) {
                     slot.unordered = Some(Tally::new(readers, self.matching, self.now));
@@ -161,8 +165,8 @@ impl Votes {
         {
             self.disputed.pop_first();
             let slot = self.sessions.get_mut(&session).and_then(|ring| ring.slot(number));
-            if let Some(tally) = slot.and_then(|slot| slot.unordered.take()) {
-                self.experience.note(&tally, true);
+            if slot.and_then(|slot| slot.unordered.take()).is_some() {
+                self.experience.note(true);
                 self.frames.refuse(session, number, 1, Refusal::Conflict);
             }
         }
@@ -382,12 +386,12 @@ impl Votes {
         let makes_quorum = tally.count(from, vote);
         match tally.end() {
             Some(End::Accepted { index, status, value }) => {
-                self.experience.note(tally, false);
+                self.experience.note(false);
                 self.frames.push_value(session, number, index, status, value);
                 slot.close();
             }
             Some(End::Conflict) => {
-                self.experience.note(tally, true);
+                self.experience.note(true);
                 self.frames.refuse(session, number, 1, Refusal::Conflict);
                 slot.unordered = None;
             }
@@ -407,6 +411,8 @@ struct Ring {
     /// Number of the first slot; 0 before the first request.
     base: u64,
     slots: VecDeque<Slot>,
+    /// The leader that was known at its last unordered attempt.
+    attempted_under: Option<NodeId>,
 }
 
 impl Ring {

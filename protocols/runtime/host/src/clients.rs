@@ -460,8 +460,9 @@ mod tests {
             answers(&frame).last().unwrap().unwrap().form
         };
         clients.set_routes(LinkId(1), &read(1), Form::Digests);
-        assert_eq!([1, 2].map(|number| form(&mut clients, number)), [Form::Digests, Form::Values]);
+        assert_eq!([1, 2].map(|number| form(&mut clients, number)), [Form::Digests; 2]);
         clients.set_routes(LinkId(1), &read(1), Form::Values);
+        assert_eq!([1, 2].map(|number| form(&mut clients, number)), [Form::Values; 2]);
         clients.set_routes(LinkId(1), &read(2), Form::Digests);
         assert_eq!([1, 2].map(|number| form(&mut clients, number)), [Form::Values, Form::Digests]);
         qlab_driver::Clients::moved(&mut clients, Some(NodeId(1)));

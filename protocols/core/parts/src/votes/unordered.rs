@@ -2,7 +2,8 @@
 //!
 //! The client asks at least 2f + 1 replicas, its *readers*, and accepts a result that 2f + 1 have returned, from whichever entries. The
 //! leader is the *replier*: it sends long values, and the others their digests. It can delay clients anyway, so no other replica gains that
-//! power. If it withholds a value, or keeps sending wrong ones, all readers send values for a while.
+//! power. If it withholds a value, all readers send values for a while. Another value is no fault yet, because a correct leader is often
+//! ahead of the others. The ordered attempt shows whether it lies.
 //!
 //! The attempt ends in a *conflict* once no result can get 2f + 1 votes. Among correct replicas that takes a write to the same key, which some
 //! have executed and others have not. If 2f + 1 have answered and disagree, the other readers may be faulty, so they get only as long again
@@ -15,11 +16,9 @@ use qlab_kernel::client::{Form, long_value_digest};
 use qlab_kernel::{Index, NodeId, NodeSet, Time, mutant};
 
 /// The share of conflicts above which reads are ordered at once. Each conflict costs both kinds of read, and keeps a busy client from
-/// choosing its readers. Long values do not count: the attempt is what asks the backups for digests.
+/// choosing its readers.
 const CONFLICT_SHARE_MAX: f32 = 0.05;
-/// The share of long values on which the replier may be outvoted. That happens to a correct one while it is ahead of the others.
-const OUTVOTED_SHARE_MAX: f32 = 0.5;
-/// Weight of the latest attempt in these shares. Conflicts come in bursts, while a replica lags.
+/// Weight of the latest attempt in that share. Conflicts come in bursts, while a replica lags.
 const LATEST_WEIGHT: f32 = 1.0 / 512.0;
 /// So many reads are then ordered, before the client tries again.
 const ORDERED_READS: u32 = 8192;
@@ -49,7 +48,6 @@ impl Readers {
 #[derive(Debug, Default)]
 pub(super) struct Experience {
     conflict_share: f32,
-    outvoted_share: f32,
     /// The reads that are still to be ordered at once.
     ordered_reads: u32,
     /// How often a replier has failed, and the reads that still go without one.
@@ -58,9 +56,15 @@ pub(super) struct Experience {
 }
 
 impl Experience {
-    /// The readers of the next read; `None` if it should be ordered at once.
-    pub(super) fn readers(&mut self, replicas: NodeSet, leader: Option<NodeId>) -> Option<Readers> {
-        if self.has_many_conflicts() {
+    /// The readers of the next read; `None` if it should be ordered at once. A session needs one attempt under each leader, which asks
+    /// the backups for digests.
+    pub(super) fn readers(
+        &mut self,
+        replicas: NodeSet,
+        leader: Option<NodeId>,
+        has_attempted: bool,
+    ) -> Option<Readers> {
+        if self.has_many_conflicts() && has_attempted {
             self.ordered_reads -= 1;
             return None;
         }
@@ -74,14 +78,8 @@ impl Experience {
     }
 
     /// An attempt has ended.
-    pub(super) fn note(&mut self, tally: &Tally, is_conflict: bool) {
-        if tally.is_of_long_value() {
-            let is_outvoted = is_conflict && tally.lacks_value();
-            self.outvoted_share += (f32::from(is_outvoted) - self.outvoted_share) * LATEST_WEIGHT;
-            if is_outvoted && self.outvoted_share > OUTVOTED_SHARE_MAX {
-                self.distrust_replier();
-            }
-        } else if !self.has_many_conflicts() {
+    pub(super) fn note(&mut self, is_conflict: bool) {
+        if !self.has_many_conflicts() {
             self.conflict_share += (f32::from(is_conflict) - self.conflict_share) * LATEST_WEIGHT;
             if self.conflict_share > CONFLICT_SHARE_MAX {
                 (self.conflict_share, self.ordered_reads) = (0.0, ORDERED_READS);
@@ -189,11 +187,6 @@ impl Tally {
     /// Whether only the value is missing, in an attempt that has not been accepted.
     pub(super) fn lacks_value(&self) -> bool {
         self.agreed().is_some()
-    }
-
-    /// Whether the result with the most votes is a long value.
-    fn is_of_long_value(&self) -> bool {
-        self.results.iter().max_by_key(|counted| counted.voters).is_some_and(|it| it.digest.is_some())
     }
 
     /// `None` while the attempt goes on.

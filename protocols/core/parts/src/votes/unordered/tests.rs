@@ -232,14 +232,10 @@ fn all_readers_send_values_for_twice_as_long_after_each_silence_of_the_replier()
 }
 
 #[test]
-fn a_replier_that_keeps_lying_is_not_needed_and_no_digest_takes_the_place_of_a_value() {
+fn without_a_replier_no_digest_takes_the_place_of_a_value() {
     let mut client = Client::new();
-    let is_replaced = (0..1_000).any(|_| {
-        client.value(0, b"lie");
-        (1..4).for_each(|from| _ = client.digest(from, LONG));
-        client.read().is_some_and(|readers| readers.replier.is_none())
-    });
-    assert!(is_replaced);
+    (1..4).for_each(|from| _ = client.digest(from, LONG));
+    assert_eq!((client.repeat(), client.read().unwrap().replier), (None, None));
     assert_eq!([client.value(1, LONG), client.value(2, LONG), client.digest(0, LONG)], [None, None, None]);
     assert_eq!(client.value(3, LONG).unwrap(), LONG);
 }
@@ -278,11 +274,17 @@ fn reads_are_ordered_at_once_only_while_conflicts_are_common() {
 }
 
 #[test]
-fn long_values_are_asked_of_the_replier_although_a_third_of_their_reads_conflict() {
+fn conflicts_of_long_values_order_the_reads_of_each_session_after_its_first_attempt() {
     let mut client = Client::new();
-    for number in 0..3_000 {
-        client.value(0, if number % 3 == 0 { &[2; 2000] } else { LONG });
+    let is_ordered = (0..100).any(|_| {
+        client.value(0, &[2; 2000]);
         (1..4).for_each(|from| _ = client.digest(from, LONG));
-        assert_eq!(client.read().unwrap().replier, Some(NodeId(0)));
-    }
+        client.read().is_none()
+    });
+    assert!(is_ordered);
+    let repliers = [1, 2].map(|number| {
+        let read = Request::Read(Batch::of(SessionId(8), Sequence(number), &[b"key"]));
+        client.votes.asked(&read).map(|readers| readers.replier)
+    });
+    assert_eq!(repliers, [Some(Some(NodeId(0))), None]);
 }
