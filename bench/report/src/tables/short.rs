@@ -36,6 +36,18 @@ pub(crate) const COLUMNS: u16 = 80;
 /// The table for this width; `None` if nothing was measured.
 pub(crate) fn layout(all: &View<'_>, width: u16) -> Option<Layout> {
     let view = &plain(all);
+    if has_faults(view) {
+        table(&view.only(|cell| !is_calm(cell)), all, width)
+    } else {
+        table(view, all, width)
+    }
+}
+
+fn is_calm(cell: &Cell) -> bool {
+    cell.fault_schedule.is_none()
+}
+
+fn table(view: &View<'_>, all: &View<'_>, width: u16) -> Option<Layout> {
     let with = |names| {
         let form = Form { names, width };
         if has_faults(view) { faults::layout(view, form) } else { loads::layout(view, form) }
@@ -46,14 +58,16 @@ pub(crate) fn layout(all: &View<'_>, width: u16) -> Option<Layout> {
     Some(layout?.labelled(&all.origin))
 }
 
-/// The tables that follow it, for an SLO, a mix of value sizes and a profile.
+/// The tables that follow it, for the cells without faults beside those with some, an SLO, a mix of value sizes and a profile.
 pub(crate) fn supplements(all: &View<'_>, width: u16) -> Vec<Layout> {
     let view = &plain(all);
     let tables = slo::layout(view, width)
         .into_iter()
         .chain(sizes::layout(view, width))
         .chain(profile::layouts(view, width));
-    tables.map(|layout| layout.labelled(&all.origin)).collect()
+    let calm =
+        (has_faults(view) && view.cells().any(is_calm)).then(|| table(&view.only(is_calm), all, width));
+    calm.flatten().into_iter().chain(tables.map(|layout| layout.labelled(&all.origin))).collect()
 }
 
 #[derive(Clone, Copy)]

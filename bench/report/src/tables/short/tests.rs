@@ -141,10 +141,16 @@ fn a_setting_is_compared_with_the_default_of_the_same_size() {
 }
 
 #[test]
-fn the_caption_names_the_rows_and_failures_that_the_table_leaves_out() {
+fn cells_without_faults_get_a_table_of_their_own() {
     let (mut cells, _) = fault_run();
+    assert!(supplements(&View::of(&cells), COLUMNS).is_empty());
     cells.push(Cell { errors: 5, ..cell_of("abd", 1, 1e4) });
-    let caption = layout(&View::of(&cells), COLUMNS).unwrap().caption;
-    assert_has(&caption, &["In all, 5 operations failed. --all has one more row."]);
-    assert!(!caption.contains("No operation failed"), "{caption}");
+    let view = View::of(&cells);
+    let [calm] = &supplements(&view, COLUMNS)[..] else { panic!("one table follows") };
+    assert!(
+        calm.rows.len() == 1 && calm.headings.iter().any(|heading| heading == "failed"),
+        "{:?}",
+        calm.headings
+    );
+    assert!(!layout(&view, COLUMNS).unwrap().caption.contains("more row"));
 }
