@@ -106,8 +106,11 @@ use crate::common::files::{is_path, read_file};
 /// The plan of the program without arguments.
 pub const MAIN_JOB: &str = "comparison";
 
+/// The plan that needs the feature of this name.
+const LIBRARIES: &str = "libraries";
+
 /// The plans inside the program, by name.
-const EMBEDDED: [(&str, &str); 51] = [
+const EMBEDDED: [(&str, &str); 52] = [
     (MAIN_JOB, include_str!("../plans/comparison.toml")),
     ("quick", include_str!("../plans/quick.toml")),
     ("floor", include_str!("../plans/floor.toml")),
@@ -152,6 +155,7 @@ const EMBEDDED: [(&str, &str); 51] = [
     ("products-tuned", include_str!("../plans/products-tuned.toml")),
     ("products-faults", include_str!("../plans/products-faults.toml")),
     ("products-control", include_str!("../plans/products-control.toml")),
+    (LIBRARIES, include_str!("../plans/libraries.toml")),
     ("gossip", include_str!("../plans/gossip.toml")),
     ("gossip-interval", include_str!("../plans/gossip-interval.toml")),
     ("crdts", include_str!("../plans/crdts.toml")),
@@ -214,9 +218,12 @@ pub struct Slot {
 }
 
 impl Plan {
-    /// The names of the plans inside the program.
+    /// The names of the plans inside the program, if it has their systems.
     pub fn names() -> impl Iterator<Item = &'static str> {
-        EMBEDDED.into_iter().map(|(name, _)| name)
+        EMBEDDED
+            .into_iter()
+            .map(|(name, _)| name)
+            .filter(|name| cfg!(feature = "libraries") || *name != LIBRARIES)
     }
 
     /// The name and the text of a plan inside the program.
@@ -386,7 +393,7 @@ pub(crate) mod tests {
 
     #[test]
     fn every_embedded_plan_is_valid_and_has_the_name_of_its_file() {
-        EMBEDDED.iter().for_each(|(name, text)| {
+        EMBEDDED.iter().filter(|(name, _)| Plan::names().any(|it| it == *name)).for_each(|(name, text)| {
             let plan = embedded(name);
             assert_eq!((&plan.name[..], &plan.source[..]), (*name, *text));
         });

@@ -15,14 +15,25 @@ pub struct Registry {
     systems: Vec<Entry>,
 }
 
-/// The built-in systems.
+/// The systems of the feature `libraries`.
+const LIBRARIES: [&str; 3] = ["raft-rs", "omnipaxos", "openraft"];
+
+/// The built-in systems, with the libraries if the feature `libraries` is on.
 pub fn builtin() -> Registry {
     Registry { systems: entry::builtin() }
 }
 
 /// Whether a system is one of those.
 pub(crate) fn is_builtin(name: &str) -> bool {
-    entry::builtin().iter().any(|entry| entry.about.name == name)
+    qlab_node::systems::NAMES.contains(&name) || LIBRARIES.contains(&name)
+}
+
+/// How to get a library that this build lacks; `None` for any other name.
+pub(crate) fn advice_on_library(typed: &str) -> Option<String> {
+    let name = qlab_input::name(typed, LIBRARIES, |name| *name).filter(|_| !cfg!(feature = "libraries"))?;
+    Some(format!(
+        "this build lacks {name}: use cargo run --release --features libraries, or the archive of a release"
+    ))
 }
 
 impl Registry {

@@ -179,6 +179,7 @@ impl Trial<'_> {
             switches: point.all_switches(),
             expected: point.expected,
             positions: plan.positions(&point.place),
+            version: point.system.entry().and_then(|entry| entry.version).map(str::to_owned),
             ..Cell::default()
         }
     }

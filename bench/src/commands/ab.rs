@@ -121,7 +121,7 @@ pub struct AbArgs {
     /// The new version [default: this program].
     pub new: Option<String>,
     /// System under test [default: raft].
-    #[arg(long, hide_possible_values = true, value_name = "NAME", value_parser = flags::names(System::names()))]
+    #[arg(long, hide_possible_values = true, value_name = "NAME", value_parser = System::parser())]
     pub system: Option<String>,
     /// The load of a version that runs alone, for its latency: an open loop below the capacity [default: open:1000/constant]. With --turns, any
     /// load, by default closed:128 or that of the plan.

@@ -141,7 +141,7 @@ pub struct RunArgs {
     /// A plan from qlab list plans, or the path of a .toml file.
     pub plan: Option<String>,
     /// Systems under test, which qlab list systems shows; may be given several times.
-    #[arg(long, hide_possible_values = true, value_name = "NAME,…", value_delimiter = ',', value_parser = names(System::names()))]
+    #[arg(long, hide_possible_values = true, value_name = "NAME,…", value_delimiter = ',', value_parser = System::parser())]
     pub system: Vec<String>,
     /// How requests arrive; several loads, separated by commas, make a row each; see below [default: closed:64].
     #[arg(long)]
@@ -172,7 +172,7 @@ pub struct RunArgs {
 #[command(after_help = help::CAPACITY_SHORT, after_long_help = help::CAPACITY_LONG, mut_args(topics::of_capacity))]
 pub struct CapacityArgs {
     /// Systems under test, which qlab list systems shows [default: unreplicated raft].
-    #[arg(hide_possible_values = true, value_name = "SYSTEM", value_delimiter = ',', value_parser = names(System::names()))]
+    #[arg(hide_possible_values = true, value_name = "SYSTEM", value_delimiter = ',', value_parser = System::parser())]
     pub systems: Vec<String>,
     /// The latency SLO: a quantile, such as p50, p95 or p99.9, and its longest time. Append +visible=TIME to change the bound
     /// of the p99 of visibility, which is 1s. Bounds of the result may follow after commas, such as capacity=20k,overload=0.8,drained=1s.

@@ -30,24 +30,38 @@ pub fn loss(text: &str) -> Result<f64, String> {
 
 /// Reads one of these names, which the help and the errors list.
 #[derive(Clone, Debug)]
-pub struct Names(Vec<&'static str>);
+pub struct Names {
+    known: Vec<&'static str>,
+    advice: fn(&str) -> Option<String>,
+}
 
 /// Reads one of these names.
 pub fn names(known: impl IntoIterator<Item = &'static str>) -> Names {
-    Names(known.into_iter().collect())
+    Names { known: known.into_iter().collect(), advice: |_| None }
+}
+
+impl Names {
+    /// With a message of its own for some of the unknown names.
+    #[must_use]
+    pub fn with_advice(self, advice: fn(&str) -> Option<String>) -> Self {
+        Self { advice, ..self }
+    }
 }
 
 impl TypedValueParser for Names {
     type Value = String;
 
     fn parse_ref(&self, command: &Command, flag: Option<&Arg>, value: &OsStr) -> Result<String, clap::Error> {
-        match qlab_input::name(&value.to_string_lossy(), &self.0, |name| **name) {
+        if let Some(advice) = (self.advice)(&value.to_string_lossy()) {
+            return Err(clap::Error::raw(clap::error::ErrorKind::InvalidValue, format!("{advice}\n")));
+        }
+        match qlab_input::name(&value.to_string_lossy(), &self.known, |name| **name) {
             Some(name) => Ok((*name).to_owned()),
-            None => PossibleValuesParser::new(self.0.iter().copied()).parse_ref(command, flag, value),
+            None => PossibleValuesParser::new(self.known.iter().copied()).parse_ref(command, flag, value),
         }
     }
 
     fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
-        Some(Box::new(self.0.iter().copied().map(PossibleValue::new)))
+        Some(Box::new(self.known.iter().copied().map(PossibleValue::new)))
     }
 }

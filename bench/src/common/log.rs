@@ -24,7 +24,9 @@ const WINDOW: Duration = Duration::from_secs(1);
 /// Logs to standard error at the levels that `QLAB_LOG` names, or from `info` on if it is not set.
 pub fn start() {
     let wanted = std::env::var("QLAB_LOG").ok().and_then(|levels| levels.parse().ok());
-    let wanted: Targets = wanted.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
+    // Its many lines would slow that library.
+    let usual = || Targets::new().with_default(LevelFilter::INFO).with_target("openraft", LevelFilter::ERROR);
+    let wanted: Targets = wanted.unwrap_or_else(usual);
     let lines = fmt::layer().with_writer(io::stderr).with_ansi(false).log_internal_errors(false);
     registry().with(lines.with_filter(wanted.and(Limit::new()))).init();
 }

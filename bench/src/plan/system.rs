@@ -11,7 +11,8 @@ use qlab_system::{About, Counter, Formulas, Keys, Leader, System as _};
 
 use super::gossip::STUDY_KEYS;
 use super::{BETWEEN_NODES, Sites};
-use crate::registry::Registry;
+use crate::common::flags::{self, Names};
+use crate::registry::{self, Registry};
 
 /// The parameters that every system has.
 const COMMON_KEYS: [&str; 7] = ["system", "replicas", "tolerate", "durability", "disk", "expected", "slo"];
@@ -56,6 +57,11 @@ impl System {
     /// The names of all systems.
     pub fn names() -> Vec<&'static str> {
         Self::all().map(Self::name).collect()
+    }
+
+    /// Reads one of those from a flag.
+    pub fn parser() -> Names {
+        flags::names(Self::names()).with_advice(registry::advice_on_library)
     }
 
     /// The name on the command line, in plans and in tables.
@@ -159,6 +165,9 @@ impl FromStr for System {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        if let Some(advice) = registry::advice_on_library(text) {
+            return Err(advice);
+        }
         let known = qlab_input::name(text, Self::all(), |system| system.name());
         known.ok_or_else(|| format!("unknown system {text:?}; choose one of {}", Self::names().join(", ")))
     }

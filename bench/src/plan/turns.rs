@@ -57,8 +57,7 @@ impl Point {
 
     /// Whether its turns must be compared with a continuous window. A capacity is confirmed in one anyway.
     pub(crate) fn needs_continuous_window(&self) -> bool {
-        let is_own =
-            qlab_node::systems::NAMES.contains(&self.system.name()) || self.system == self.system.floor();
+        let is_own = crate::registry::is_builtin(self.system.name()) || self.system == self.system.floor();
         !is_own && self.objective.is_none()
     }
 

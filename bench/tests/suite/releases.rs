@@ -374,7 +374,7 @@ fn the_results_of_each_format_are_sound_and_have_a_page() {
         "5 runs, 1 campaigns",
         "6 runs, 1 campaigns",
         "6 runs, 2 campaigns",
-        "20 runs, 0 campaigns, 2 studies",
+        "21 runs, 0 campaigns, 2 studies",
     ];
     for (release, counts) in RELEASES.into_iter().chain(["later"]).zip(counts) {
         let dir = copy_of(&stored(release));

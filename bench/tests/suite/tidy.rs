@@ -53,18 +53,18 @@ const WITHOUT_CYCLES: [(&str, &[&str]); 3] =
 /// Packages in which that holds for the children of every module.
 const PACKAGES_WITHOUT_CYCLES: [&str; 9] = [
     "bench/benchmarks/cores",
-    "bench/benchmarks/peers",
     "bench/probes",
     "bench/studies",
     "bench/workloads",
     "loadgen",
     "loadgen/products",
+    "protocols/libraries",
     "protocols/runtime/input",
     "protocols/simulation/checker",
 ];
 
 /// The crate or the adapter of each system.
-const HOMES: [(&str, &str); 13] = [
+const HOMES: [(&str, &str); 14] = [
     ("protocols/unreplicated/", "unreplicated"),
     ("protocols/raft/", "raft"),
     ("protocols/paxos/", "paxos multi-paxos caspaxos"),
@@ -74,6 +74,7 @@ const HOMES: [(&str, &str); 13] = [
     ("protocols/quorum/", "abd dynamo"),
     ("protocols/gossip/", "gossip"),
     ("protocols/clocks/", "clock"),
+    ("protocols/libraries/", "raft-rs omnipaxos openraft"),
     ("loadgen/products/src/etcd", "etcd"),
     ("loadgen/products/src/zookeeper", "zookeeper"),
     ("loadgen/products/src/valkey", "valkey"),
@@ -98,6 +99,8 @@ const NAMES_AS_DATA: &[(&str, &str, &str)] = &[
     ("bench/report/src/format/metrics.rs", "gossip clock", "keys in the JSON of a row"),
     ("bench/report/src/book/ladder.rs", "raft pbft", "the rows of the table of layers"),
     ("bench/report/src/analysis/configurations.rs", "raft", "the base of the ratios in the short table"),
+    ("bench/src/registry.rs", "raft-rs omnipaxos openraft", "a build without them says how to get them"),
+    ("bench/src/common/log.rs", "openraft", "the crate that logs"),
     ("bench/src/plan.rs", "gossip clock", "names of plans"),
     ("loadgen/products/src/contact.rs", "valkey", "a scheme of URLs"),
 ];

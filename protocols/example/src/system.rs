@@ -30,6 +30,9 @@ impl System for Chain {
         no_locks: Some("the example has only been tested as a store"),
     };
 
+    // See `build.rs`.
+    const VERSION: Option<&'static str> = option_env!("CHAIN_COMMIT");
+
     // A stall of any replica delays a write.
     const FORMULAS: Formulas = Formulas { awaited_peers: |_, replicas| replicas - 1, ..Formulas::NONE };
 

@@ -6,6 +6,8 @@ use qlab_engine::scenario::Scenarios;
 use qlab_engine::{Choice, Subject, Worlds};
 use qlab_host::config::Config;
 use qlab_kernel::{NodeId, NodeSet, Seat};
+#[cfg(feature = "libraries")]
+use qlab_libraries::{Adapter, OmniPaxos, Openraft, RaftRs};
 use qlab_machines::MachineKind;
 use qlab_parts::Configuration;
 use qlab_parts::config::Describe;
@@ -23,6 +25,8 @@ use crate::{options, process, with_system};
 pub struct Entry {
     /// Its properties.
     pub about: &'static About,
+    /// [`System::VERSION`].
+    pub version: Option<&'static str>,
     /// Its formulas.
     pub formulas: Formulas,
     /// Whether it has compare-and-set.
@@ -83,6 +87,7 @@ impl Entry {
     pub fn of<S: System + Subject>() -> Self {
         Self {
             about: const { &S::ABOUT },
+            version: S::VERSION,
             formulas: S::FORMULAS,
             swaps: S::SWAPS,
             changes_members: S::SET_SPARES.is_some(),
@@ -134,10 +139,17 @@ fn configure<S: System>(options: &Options, replicas: usize) -> Result<Configured
     Ok(Configured { eventual: S::eventual(&config, replicas), client_rules, behaviours })
 }
 
-/// The built-in systems.
+/// The built-in systems, and the libraries if that feature is on. Their hosts are compiled here, with the same optimisation.
 #[must_use]
 pub fn builtin() -> Vec<Entry> {
-    NAMES.iter().filter_map(|name| with_system!(*name, S => Entry::of::<S>())).collect()
+    let own = NAMES.iter().filter_map(|name| with_system!(*name, S => Entry::of::<S>()));
+    #[cfg(feature = "libraries")]
+    let own = own.chain([
+        Entry::of::<Adapter<RaftRs>>(),
+        Entry::of::<Adapter<OmniPaxos>>(),
+        Entry::of::<Adapter<Openraft>>(),
+    ]);
+    own.collect()
 }
 
 /// The system with this name.

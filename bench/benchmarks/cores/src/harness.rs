@@ -6,6 +6,8 @@ use std::time::Duration;
 use qlab_kernel::limits::SESSION_WINDOW;
 use qlab_kernel::{NodeId, NodeSet, Request, Time};
 use qlab_keys::Prover;
+#[cfg(feature = "libraries")]
+use qlab_libraries::{Adapter, Library, OmniPaxos, Openraft, RaftRs};
 use qlab_loadgen::arrivals;
 use qlab_loadgen::driver::{Action, Counters, Driver, DriverConfig, Retry};
 use qlab_loadgen::keys::KeyDistribution;
@@ -37,8 +39,21 @@ const TAPE_ENTRIES: usize = 1 << 16;
 
 /// The built-in systems that take a load.
 pub fn systems() -> impl Iterator<Item = &'static str> {
-    NAMES.iter().copied().filter(|name| with_system!(*name, S => S::ABOUT.keys) != Some(Keys::Nothing))
+    let own =
+        NAMES.iter().copied().filter(|name| with_system!(*name, S => S::ABOUT.keys) != Some(Keys::Nothing));
+    own.chain(LIBRARIES.iter().map(|(name, _)| *name))
 }
+
+type Start = fn(Load, fn() -> u64) -> Harness;
+
+const LIBRARIES: &[(&str, Start)] = &[
+    #[cfg(feature = "libraries")]
+    (RaftRs::NAME, Harness::of::<Adapter<RaftRs>>),
+    #[cfg(feature = "libraries")]
+    (OmniPaxos::NAME, Harness::of::<Adapter<OmniPaxos>>),
+    #[cfg(feature = "libraries")]
+    (Openraft::NAME, Harness::of::<Adapter<Openraft>>),
+];
 
 /// A closed loop.
 #[derive(Clone, Copy, Debug)]
@@ -100,6 +115,9 @@ impl Harness {
     /// `meter` reads a quantity that never falls.
     #[must_use]
     pub fn start(system: &str, load: Load, meter: fn() -> u64) -> Self {
+        if let Some((_, start)) = LIBRARIES.iter().find(|(name, _)| *name == system) {
+            return start(load, meter);
+        }
         with_system!(system, S => Self::of::<S>(load, meter)).expect("the system is built in")
     }
 

@@ -277,6 +277,9 @@ pub struct Cell {
     /// The terms of its SLO.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub slo: Vec<SloTerm>,
+    /// The version of the system's own code, if that is a library or an outsider's protocol.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
     /// When the host machines stood still.
     #[serde(flatten)]
     pub pauses: Pauses,

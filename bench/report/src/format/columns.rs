@@ -325,6 +325,7 @@ mod tests {
         cell.profile = vec![OfRole { role: Role::Leader, us_per_op: [(Component::Kernel, 0.5)].into() }];
         (cell.empty_reads_share, cell.failed_swaps_share) = (Some(0.5), Some(0.5));
         cell.positions.insert("keys".into(), 1);
+        cell.version = Some("raft 0.7.0".into());
         let term = serde_json::json!({ "term": "p99=1s", "bound": 1e9, "is_lower_bound": false });
         cell.slo = vec![serde_json::from_value(term).unwrap()];
         let mut json = cell.to_json();

@@ -10,7 +10,7 @@ use crate::format::numbers::bytes;
 use crate::{Cell, Limits, Validity};
 
 /// Version of the file format.
-pub const FORMAT: u32 = 15;
+pub const FORMAT: u32 = 16;
 /// The plan's name if flags describe the cells.
 pub const FLAGS: &str = "command-line";
 

@@ -201,6 +201,8 @@ metrics! {
     FAILED_SWAPS = stored("failed_swaps_share", Share, "compare-and-sets that met another value and wrote nothing, among the answered ones").shown("failed\nswaps");
     POSITIONS = stored("positions", Text, "a JSON object with the position of each varied value in its list, from 0").json();
     SLO = stored("slo", Text, "a JSON array with an object for each `term` of `--slo`: its `figure`, its `bound`, whether that `is_lower_bound`, the `value` that was held against it, and whether it `is_met`").json();
+    // Format 16.
+    VERSION = stored("version", Text, "the crate and version of a library, or the version that a protocol of your own declares");
 }
 
 metrics! {

@@ -245,7 +245,7 @@ impl Comparison<'_> {
             row.offered.obstacle = Some("a load has ended early, so choose a shorter --measure".into());
         }
         // The runs of other systems end with a continuous window, and so one after the other.
-        let is_built_in = qlab_node::systems::NAMES.contains(&&row.offered.system[..]);
+        let is_built_in = crate::registry::is_builtin(&row.offered.system);
         if is_built_in {
             table.runs.iter().for_each(|run| run.process.send(Request::End));
         }

@@ -33,6 +33,9 @@ pub trait System: Protocol<Config: Configuration> {
     /// The properties of the system.
     const ABOUT: About;
 
+    /// The version of code that is not part of quorumlab, such as a library's, or the commit of your protocol. Results record it.
+    const VERSION: Option<&'static str> = None;
+
     /// What a write takes by its own formulas.
     const FORMULAS: Formulas = Formulas::NONE;
 

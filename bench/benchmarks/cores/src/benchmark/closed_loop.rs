@@ -37,7 +37,7 @@ impl ClosedLoop {
         // The first answers include the cost of filling the pipeline.
         harness.run(case.outstanding.into());
         harness.take_cost();
-        let is_write_once = systems::about(case.system).expect("it is built in").keys == Keys::WriteOnce;
+        let is_write_once = systems::about(case.system).is_ok_and(|about| about.keys == Keys::WriteOnce);
         Self { case, harness, is_write_once, operations: 0 }
     }
 
