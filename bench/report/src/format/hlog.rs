@@ -7,10 +7,10 @@ use std::{io, time::Duration};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use hdrhistogram::{
     Histogram,
-    serialization::interval_log::{IntervalLogIterator, LogEntry, LogIteratorError},
+    serialization::interval_log::{IntervalLogHistogram, IntervalLogIterator, LogEntry, LogIteratorError},
 };
 use qlab_statistics::histograms;
-use strum::{IntoEnumIterator, VariantArray};
+use strum::IntoEnumIterator;
 
 use crate::CellKey;
 
@@ -24,18 +24,7 @@ const MAX_DIVISOR_NS: f64 = 1e6;
 const PART_DIGITS: u8 = 2;
 
 /// The latency that a histogram contains.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    strum::EnumIter,
-    strum::IntoStaticStr,
-    strum::VariantArray,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::EnumIter, strum::IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 pub enum LatencyKind {
     /// From the intended start to the reply.
@@ -158,36 +147,45 @@ fn tag(record: &LatencyRecord) -> Result<String, HlogError> {
 
 /// Reads a whole log. Times are restored to the millisecond.
 pub fn read_hlog(log: &[u8]) -> Result<Vec<LatencyRecord>, HlogError> {
-    entries(log, LatencyKind::VARIANTS).map(|entry| Ok(entry?.0)).collect()
+    lines(log).map(|line| Ok(line?.decode()?.0)).collect()
 }
 
 /// A record, and its histogram as it was encoded.
 pub(super) type Entry = (LatencyRecord, Vec<u8>);
 
-/// Histograms of other kinds are not decoded.
-pub(super) fn entries(log: &[u8], kinds: &[LatencyKind]) -> impl Iterator<Item = Result<Entry, HlogError>> {
-    let entries = IntervalLogIterator::new(log)
-        .filter(|entry| !matches!(entry, Ok(LogEntry::StartTime(_) | LogEntry::BaseTime(_))));
-    (1..).zip(entries).filter_map(|(position, entry)| read_entry(position, entry, kinds).transpose())
+/// A line whose histogram is not decoded yet: decoded, it takes a quarter of a megabyte.
+pub(super) struct Line<'a> {
+    pub(super) key: CellKey,
+    pub(super) class: String,
+    pub(super) kind: LatencyKind,
+    position: usize,
+    interval: IntervalLogHistogram<'a>,
 }
 
-fn read_entry(
-    position: usize,
-    entry: Result<LogEntry<'_>, LogIteratorError>,
-    kinds: &[LatencyKind],
-) -> Result<Option<Entry>, HlogError> {
-    let bad = |reason: &str| HlogError::Histogram { position, reason: reason.to_owned() };
-    let Ok(LogEntry::Interval(interval)) = entry else { return Err(bad("the line is not an interval")) };
-    let tag = interval.tag().ok_or_else(|| bad("it has no tag"))?;
-    let (key, class, kind) =
-        read_tag(tag.as_str()).ok_or_else(|| bad("its tag is not cell|system|round|class|kind"))?;
-    if !kinds.contains(&kind) {
-        return Ok(None);
+impl<'a> Line<'a> {
+    fn read(position: usize, entry: Result<LogEntry<'a>, LogIteratorError>) -> Result<Self, HlogError> {
+        let bad = |reason: &str| HlogError::Histogram { position, reason: reason.to_owned() };
+        let Ok(LogEntry::Interval(interval)) = entry else { return Err(bad("the line is not an interval")) };
+        let tag = interval.tag().ok_or_else(|| bad("it has no tag"))?;
+        let (key, class, kind) =
+            read_tag(tag.as_str()).ok_or_else(|| bad("its tag is not cell|system|round|class|kind"))?;
+        Ok(Self { key, class, kind, position, interval })
     }
-    let bytes = STANDARD.decode(interval.encoded_histogram()).map_err(|error| bad(&error.to_string()))?;
-    let histogram = histograms::decode(&bytes).map_err(|error| bad(&error.to_string()))?;
-    let (start, length) = (interval.start_timestamp(), interval.duration());
-    Ok(Some((LatencyRecord { key, class, kind, start, length, histogram }, bytes)))
+
+    pub(super) fn decode(self) -> Result<Entry, HlogError> {
+        let Self { key, class, kind, position, interval } = self;
+        let bad = |reason: String| HlogError::Histogram { position, reason };
+        let bytes = STANDARD.decode(interval.encoded_histogram()).map_err(|error| bad(error.to_string()))?;
+        let histogram = histograms::decode(&bytes).map_err(|error| bad(error.to_string()))?;
+        let (start, length) = (interval.start_timestamp(), interval.duration());
+        Ok((LatencyRecord { key, class, kind, start, length, histogram }, bytes))
+    }
+}
+
+pub(super) fn lines(log: &[u8]) -> impl Iterator<Item = Result<Line<'_>, HlogError>> {
+    let entries = IntervalLogIterator::new(log)
+        .filter(|entry| !matches!(entry, Ok(LogEntry::StartTime(_) | LogEntry::BaseTime(_))));
+    (1..).zip(entries).map(|(position, entry)| Line::read(position, entry))
 }
 
 fn read_tag(tag: &str) -> Option<(CellKey, String, LatencyKind)> {

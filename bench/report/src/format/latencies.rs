@@ -39,7 +39,9 @@ impl Latencies {
     /// Fails if a histogram of one of the `Times` is damaged.
     pub(crate) fn read(run: &Run) -> Result<Self, RunError> {
         let log = run_dir::read(&run.dir.join(run_dir::HLOG_FILE))?;
-        hlog::entries(&log, &[Response, Visible]).collect::<Result<_, _>>().map_err(run_dir::hlog(&run.dir))
+        let lines = hlog::lines(&log)
+            .filter(|line| !matches!(line, Ok(it) if ![Response, Visible].contains(&it.kind)));
+        lines.map(|line| line?.decode()).collect::<Result<_, _>>().map_err(run_dir::hlog(&run.dir))
     }
 
     pub(crate) fn of<'a>(records: impl IntoIterator<Item = &'a LatencyRecord>) -> Self {

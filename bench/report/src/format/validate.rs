@@ -1,23 +1,19 @@
 //! Whether a run's folder is complete and consistent.
 
+mod latencies;
 mod series;
 mod turns;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     fmt,
     path::{Path, PathBuf},
 };
-
-use hdrhistogram::Histogram;
-use qlab_statistics::histograms;
-use strum::IntoEnumIterator;
 
 use crate::format::{
     campaign::CAMPAIGNS,
     manifest::{FORMAT, Summary},
     network::{Hardware, Network},
-    quantiles::samples,
     run_dir::{
         CELLS_FILE, HLOG_FILE, MANIFEST_FILE, PAGE_FILE, changed_files, compressed::plain_name, entries_of,
         file_name, files_of, is_partial, read_json,
@@ -25,9 +21,7 @@ use crate::format::{
     study::STUDIES,
     utc,
 };
-use crate::{
-    Campaign, Cell, CellKey, Freshness, LatencyKind, Quantiles, Run, RunError, Study, Validity, Verdict,
-};
+use crate::{Campaign, Cell, Freshness, Run, RunError, Study, Validity, Verdict};
 
 /// Most levels of folders that are searched. It ends the search in a circle of symbolic links.
 const DEPTH_MAX: usize = 16;
@@ -143,7 +137,7 @@ fn problems(run: &Run) -> Result<Vec<String>, RunError> {
     problems.extend(file_problems(run)?);
     problems.extend(key_problems(run));
     problems.extend(run.cells.iter().flat_map(cell_problems));
-    problems.extend(histogram_problems(run)?);
+    problems.extend(latencies::problems(run)?);
     problems.extend(series::problems(run)?);
     problems.extend(turns::problems(run)?);
     Ok(problems)
@@ -242,67 +236,6 @@ fn cell_problems(cell: &Cell) -> Vec<String> {
     broken.chain(quantiles).map(|what| format!("{CELLS_FILE}: {}: {what}", cell.key())).collect()
 }
 
-/// The class of writes in the log.
-const WRITES: &str = "write";
-
-/// Checks that the histograms of all classes together yield the quantiles of the rows.
-fn histogram_problems(run: &Run) -> Result<Vec<String>, RunError> {
-    let mut merged: BTreeMap<(CellKey, LatencyKind), Histogram<u64>> = BTreeMap::new();
-    let mut problems = Vec::new();
-    let mut responses_to_writes = BTreeMap::new();
-    for record in run.latencies()? {
-        if (record.kind, &record.class[..]) == (LatencyKind::Response, WRITES) {
-            responses_to_writes.insert(record.key.clone(), histograms::copy(&record.histogram));
-        }
-        let at = (record.key.clone(), record.kind);
-        if let Some(sum) = merged.get_mut(&at) {
-            if histograms::add(sum, &record.histogram).is_err() {
-                problems.push(format!("{HLOG_FILE}: {}: histograms that cannot be merged", record.key));
-            }
-        } else {
-            merged.insert(at, record.histogram);
-        }
-    }
-    for cell in &run.cells {
-        let rows = [
-            cell.response_ns,
-            cell.service_ns,
-            cell.lag_ns,
-            cell.hand_off_ns,
-            cell.freed_ns,
-            cell.visible_ns,
-        ];
-        for (kind, row) in LatencyKind::iter().zip(rows) {
-            let quantiles = |histogram: Histogram<u64>| {
-                // Runs of format 1 may count every operation as a sample.
-                let counts_operations = row.count == histogram.len();
-                let per_request = cell.operations_per_request.filter(|_| !counts_operations);
-                Quantiles::of_samples(&histogram, samples(histogram.len(), per_request))
-            };
-            let is_visibility = kind == LatencyKind::Visible && row.count > 0;
-            let responses =
-                || responses_to_writes.get(&cell.key()).filter(|_| is_visibility).map(histograms::copy);
-            let log =
-                merged.remove(&(cell.key(), kind)).or_else(responses).map(quantiles).unwrap_or_default();
-            if log != row {
-                problems.push(format!(
-                    "{HLOG_FILE}: {}: {} of {} samples does not give the quantiles of {CELLS_FILE}, which has {}",
-                    cell.key(),
-                    kind.name(),
-                    log.count,
-                    row.count
-                ));
-            }
-        }
-    }
-    problems.extend(
-        merged
-            .keys()
-            .map(|(key, kind)| format!("{HLOG_FILE}: {key}: {} has no row in {CELLS_FILE}", kind.name())),
-    );
-    Ok(problems)
-}
-
 #[cfg(test)]
 mod tests {
     use crate::format::run_dir::PLAN_FILE;
@@ -311,7 +244,7 @@ mod tests {
     use super::*;
     use crate::format::run_dir::FAULTS_FILE;
     use crate::testing::{assert_has, cell_of, latencies, manifest, measured_cell, write_run};
-    use crate::{Clock, Health, RunWriter, Status};
+    use crate::{Clock, Health, Quantiles, RunWriter, Status};
 
     fn problems_of(cells: &[Cell], damage: impl Fn(&Path)) -> String {
         let results = tempfile::tempdir().unwrap();
