@@ -7,7 +7,7 @@ use qlab_report::analysis::quantity::Quantity;
 use qlab_report::tables::table::wrapped;
 
 use crate::common::{console, exit};
-use crate::plan::{Draft, Effect, Kind, Plan, System, SystemOption};
+use crate::plan::{Effect, Kind, Plan, System, SystemOption};
 
 const COLUMNS: usize = 80;
 /// Where a meaning begins. A longer name has a line of its own.
@@ -109,7 +109,7 @@ fn system(system: System) -> Item {
 }
 
 fn plan(name: &str) -> anyhow::Result<Item> {
-    Ok(Item { name: name.to_owned(), meaning: Plan::draft(name).and_then(Draft::finish)?.description })
+    Ok(Item { name: name.to_owned(), meaning: Plan::draft(name)?.description()? })
 }
 
 fn option(option: SystemOption) -> Item {

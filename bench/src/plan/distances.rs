@@ -10,6 +10,7 @@
 //! A square matrix is accepted if it is symmetric and has zeros from each site to itself. [`table`] reads CSV and other tables.
 //! Only the pairs that a run uses need a time.
 
+mod matrices;
 mod measured;
 mod names;
 mod regions;
@@ -22,6 +23,7 @@ use qlab_input::text;
 use serde::{Deserialize, Serialize};
 use toml::de::{DeTable, DeValue};
 
+pub(super) use self::matrices::Matrices;
 pub(super) use self::names::site_name;
 use crate::common::files::{self, is_path, read_file, toml_fault};
 
@@ -95,6 +97,21 @@ impl Distances {
                 ))
             }
         }
+    }
+
+    /// The same sites with only the times from and to these. A placement needs no others.
+    pub(super) fn around<'a>(&self, own: impl Iterator<Item = &'a str>) -> Self {
+        let mut part = Self { sites: self.sites.clone(), aliases: self.aliases.clone(), ..Self::default() };
+        for site in BTreeSet::from_iter(own.map(|site| self.resolve(site).to_owned())) {
+            for name in self.sites.iter().map(|other| pair(&site, other)) {
+                if let Some(time) = self.round_trips.get(&name) {
+                    part.round_trips.insert(name, *time);
+                } else if let Some(error) = self.errors.get(&name) {
+                    part.errors.insert(name, error.clone());
+                }
+            }
+        }
+        part
     }
 
     /// Stand-ins for the times between these sites, until the real ones are measured.

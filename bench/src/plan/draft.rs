@@ -16,6 +16,7 @@ use qlab_report::format::manifest::FLAGS;
 
 use self::expansion::{SIZES, Surroundings};
 use self::reader::Reader;
+use super::distances::Matrices;
 use super::groups::GROUPS_MAX;
 use super::keys::{
     MEASURE_LENGTH_KEY, MEASURE_MIN, PERCENT_KEYS, REPLICAS_MAX, ROUNDS_MAX, ROUNDS_MAX_KEY, TURN_LENGTH_KEY,
@@ -66,6 +67,7 @@ pub struct Draft {
     header: BTreeMap<&'static str, Setting>,
     cells: Vec<DraftCell>,
     notes: Vec<String>,
+    matrices: Matrices,
 }
 
 /// A cell before it is expanded.
@@ -226,6 +228,11 @@ impl Draft {
         }
     }
 
+    /// What the plan says that it measures; empty if it says nothing.
+    pub(crate) fn description(&self) -> Result<String, PlanError> {
+        self.header("description", String::new(), Scalar::word)
+    }
+
     /// Whether a cell measures several systems.
     pub fn compares_systems(&self) -> bool {
         self.cells.iter().any(|cell| cell.systems().len() > 1)
@@ -276,10 +283,10 @@ impl Draft {
         let seed = self.header("seed", 7, |value| value.whole((0, i64::MAX)))?;
         let given_measure = self.header("measure", None, |value| duration(value, MEASURE_MIN).map(Some))?;
         let (mut points, mut ranges, mut notes) = (Vec::new(), Vec::new(), Vec::new());
+        let plan = Surroundings { file: &self.file, seed, measure: given_measure, matrices: &self.matrices };
         for cell in &self.cells {
             cell.check_parameters()?;
-            let (plan, first) =
-                (Surroundings { file: &self.file, seed, measure: given_measure }, points.len());
+            let first = points.len();
             notes.extend(cell.expand(&plan, &mut points)?);
             ranges.push(first..points.len());
         }
@@ -341,7 +348,7 @@ impl Draft {
                 Ok(Some(qlab_input::duration(&value.to_string())?))
             })?,
             name: self.header("name", String::new(), plan_name)?,
-            description: self.header("description", String::new(), Scalar::word)?,
+            description: self.description()?,
             rounds: self.header("rounds", 1, |value| value.whole((1, ROUNDS_MAX)))?,
             warmup,
             measure,

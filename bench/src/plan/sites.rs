@@ -12,7 +12,7 @@ use qlab_system::formulas::Places;
 use serde::{Deserialize, Serialize};
 
 pub use self::clients::ClientSite;
-use super::distances::site_name;
+use super::distances::{Matrices, site_name};
 use super::{Distances, Scalar, System};
 
 /// Separates the sites of replicas.
@@ -29,6 +29,7 @@ pub struct Sites {
     clients: Option<String>,
     leader: Option<String>,
     distances: Option<String>,
+    matrices: Matrices,
 }
 
 impl Sites {
@@ -36,6 +37,11 @@ impl Sites {
     pub(crate) const KEYS: [&'static str; 3] = ["sites", "client_site", "distances"];
     /// The parameter that only systems with a leader have.
     pub(crate) const LEADER: &'static str = "leader_site";
+
+    /// None yet. The points of a plan share its `matrices`.
+    pub(super) fn among(matrices: &Matrices) -> Self {
+        Self { matrices: matrices.clone(), ..Self::default() }
+    }
 
     /// The form in which results have the value of one of these parameters.
     pub(crate) fn normal(key: &str, text: &str) -> String {
@@ -70,11 +76,14 @@ impl Sites {
             return if is_unset { Ok(None) } else { Err(reason.to_owned()) };
         };
         let clients = ClientSite::read(self.clients.as_ref().unwrap_or(first), &distinct(&self.replicas))?;
+        let named = Vec::from_iter(
+            self.replicas.iter().chain(clients.iter().map(|site| &site.name)).map(String::as_str),
+        );
         let (distances, network) = if self.are_real() {
-            let sites = self.replicas.iter().chain(clients.iter().map(|site| &site.name));
-            (Distances::unmeasured(&Vec::from_iter(sites.map(String::as_str))), Network::Real)
+            (Distances::unmeasured(&named), Network::Real)
         } else {
-            (Distances::read(self.distances())?, Network::Emulated { real: Duration::ZERO })
+            let sites = named.into_iter().chain(self.leader.as_deref());
+            (self.matrices.read(self.distances())?.around(sites), Network::Emulated { real: Duration::ZERO })
         };
         let others = clients.iter().map(|site| &site.name).chain(&self.leader);
         self.replicas.iter().chain(others).try_for_each(|site| distances.check_site(site))?;

@@ -9,6 +9,7 @@ use qlab_input::written_duration;
 
 use super::expansion::Surroundings;
 use super::{Draft, DraftCell, MEASURE_MIN, duration};
+use crate::plan::distances::Matrices;
 use crate::plan::faults::Random;
 use crate::plan::keys::MEASURE_LENGTH_KEY;
 use crate::plan::{Point, Scalar, Schedule};
@@ -45,7 +46,7 @@ impl Draft {
         let mut kept = Vec::new();
         let mut left_out = Vec::new();
         for cell in &self.cells {
-            let Some(points) = cell.points_without_faults(&self.file) else { return };
+            let Some(points) = cell.points_without_faults(&self.file, &self.matrices) else { return };
             let mut cell = cell.clone();
             for system in cell.systems() {
                 if let Some(reason) = refusal(&points, &system, &faults) {
@@ -73,7 +74,7 @@ impl Draft {
 
 impl DraftCell {
     /// `None` if the cell is invalid even without faults.
-    fn points_without_faults(&self, file: &str) -> Option<Vec<Point>> {
+    fn points_without_faults(&self, file: &str, matrices: &Matrices) -> Option<Vec<Point>> {
         let mut cell = self.clone();
         cell.parameters.remove("faults");
         for (key, given) in &mut cell.parameters {
@@ -82,7 +83,7 @@ impl DraftCell {
         cell.check_parameters().ok()?;
         let mut points = Vec::new();
         // Only random faults depend on the seed and the window.
-        cell.expand(&Surroundings { file, seed: 0, measure: None }, &mut points).ok()?;
+        cell.expand(&Surroundings { file, seed: 0, measure: None, matrices }, &mut points).ok()?;
         Some(points)
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use qlab_loadgen::keys::KeyDistribution;
 
 use super::{DraftCell, POINTS_MAX, PlanError, Setting};
+use crate::plan::distances::Matrices;
 use crate::plan::keys::TOLERATE;
 use crate::plan::point::REPLICAS_UNSET;
 use crate::plan::{Point, Scalar, Schedule, Sites};
@@ -19,6 +20,7 @@ pub(super) struct Surroundings<'a> {
     pub(super) file: &'a str,
     pub(super) seed: u64,
     pub(super) measure: Option<Duration>,
+    pub(super) matrices: &'a Matrices,
 }
 
 impl DraftCell {
@@ -29,16 +31,17 @@ impl DraftCell {
         plan: &Surroundings<'_>,
         points: &mut Vec<Point>,
     ) -> Result<Vec<String>, PlanError> {
-        let Surroundings { file, seed, measure } = *plan;
+        let Surroundings { file, seed, measure, matrices } = *plan;
         // Counted before any point is made, because the product can be huge.
         let of_system = |system: &String| {
             let lists = self.parameters.iter().filter(|(key, _)| *key != "system" && applies(key, system));
             lists.map(|(_, given)| given.values.len()).fold(1, usize::saturating_mul)
         };
         let count = self.systems().iter().map(of_system).fold(0, usize::saturating_add);
-        if points.len().saturating_add(count) > POINTS_MAX {
+        let total = points.len().saturating_add(count);
+        if total > POINTS_MAX {
             let reason = format!(
-                "the lists multiply to {count} points; a plan has at most {POINTS_MAX}: shorten the lists"
+                "with this cell, the lists multiply to {total} points; a plan has at most {POINTS_MAX}: shorten the lists, or split the plan"
             );
             return Err(self.invalid(file, &reason));
         }
@@ -48,7 +51,7 @@ impl DraftCell {
             );
         }
         let (mut complete, mut refused) = (Vec::new(), Vec::new());
-        for mut point in self.cross_product()? {
+        for mut point in self.cross_product(matrices)? {
             point.choose_defaults(|key| self.parameters.contains_key(key), &self.systems());
             let is_of_sites = |key: &str| Sites::KEYS.contains(&key) || key == Sites::LEADER;
             point.sites.place(1).map_err(|reason| self.invalid_among(file, is_of_sites, &reason))?;
@@ -86,7 +89,7 @@ impl DraftCell {
 
     /// The points in the order of the keys. The last key varies fastest, but a system's options, its leader's site and the loss of each site
     /// are always later than the system and the sites.
-    fn cross_product(&self) -> Result<Vec<Point>, PlanError> {
+    fn cross_product(&self, matrices: &Matrices) -> Result<Vec<Point>, PlanError> {
         let is_late = |(key, given): &(&String, &Setting)| {
             key.contains('.')
                 || *key == Sites::LEADER
@@ -94,7 +97,7 @@ impl DraftCell {
         };
         let (mut options, others): (Vec<_>, Vec<_>) = self.parameters.iter().partition(is_late);
         options.sort_by_key(|(key, _)| *key == "faults");
-        let mut expanded = vec![Point::new(self.name.clone())];
+        let mut expanded = vec![Point { sites: Sites::among(matrices), ..Point::new(self.name.clone()) }];
         for (key, given) in others.into_iter().chain(options) {
             given.check_distinct().map_err(|reason| given.invalid(key, &reason))?;
             let mut next = Vec::new();

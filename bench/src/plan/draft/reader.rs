@@ -6,6 +6,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::{Draft, DraftCell, PLAN_KEYS, PlanError, Setting, invalid, option_key, plan_name};
 use crate::common::files::toml_fault;
+use crate::plan::distances::Matrices;
 use crate::plan::{Point, Scalar, System};
 
 /// Reads the text of a plan.
@@ -33,7 +34,7 @@ impl Reader<'_> {
             }
         }
         let (file, source) = (self.file.to_owned(), Some(self.text.to_owned()));
-        Ok(Draft { file, source, header, cells, notes: Vec::new() })
+        Ok(Draft { file, source, header, cells, notes: Vec::new(), matrices: Matrices::default() })
     }
 
     fn cells(&self, value: &Spanned<DeValue<'_>>) -> Result<Vec<DraftCell>, PlanError> {
