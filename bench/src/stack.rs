@@ -142,11 +142,14 @@ impl Simulation {
         if let Some(offer) = laws::control_offer(&assumed, &run) {
             let control = runner.run(offer)?;
             if let Ok(load) = &control.outcome {
-                search.correct(load);
+                search.correct(load, Duration::ZERO);
             }
             let mut checks = laws::check(&search.basis(), &control);
             checks.push(laws::check_control(&assumed, &search.basis()));
             self.add(&control, checks);
+            if let Ok(load) = &control.outcome {
+                search.correct(load, laws::drain_start(&assumed, &run.offer));
+            }
         }
         if let Some(lighter) = laws::lighter_offer(&assumed, &search.basis(), &run) {
             self.add_without(Law::Recovery, &assumed, &run);

@@ -118,10 +118,10 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Takes the results of a longer loop at the best depth.
-    pub(super) fn correct(&mut self, load: &Load) {
+    /// Takes the results of a longer loop at the best depth, from this time of its load.
+    pub(super) fn correct(&mut self, load: &Load, from: Duration) {
         if load.end().census.answers > 0 {
-            self.best.per_s = throughput_per_s(self.conditions, load, Duration::ZERO);
+            self.best.per_s = throughput_per_s(self.conditions, load, from);
             self.best.answer_bytes = load.answer_bytes();
         }
     }

@@ -89,6 +89,12 @@ pub(super) fn control_offer(basis: &Basis<'_>, run: &Run) -> Option<Offer> {
         .then(|| Offer::closed(basis.capacity.outstanding, length))
 }
 
+/// When the backlog of a run begins to drain; zero without faults. It cannot profit from the quick start of a new cluster, so the capacity
+/// for a lighter load is what the control gives from then on.
+pub(super) fn drain_start(basis: &Basis<'_>, offer: &Offer) -> Duration {
+    faults_of(basis, offer).map_or(Duration::ZERO, |faults| Timetable::of(basis, faults).healed)
+}
+
 /// A control must not excuse a system that slows down with time.
 pub(super) fn check_control(assumed: &Basis<'_>, corrected: &Basis<'_>) -> Check {
     let outcome = no_collapse::check_control(assumed, corrected.capacity.per_s);

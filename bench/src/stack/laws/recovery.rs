@@ -65,7 +65,7 @@ pub(super) struct Timetable {
     failover: Duration,
     /// When the first fault begins, and when the last one ends.
     struck: Duration,
-    healed: Duration,
+    pub(super) healed: Duration,
     /// When killed replicas must serve again; `None` if none is killed.
     restarted: Option<Duration>,
     deadline: Duration,

@@ -11,7 +11,7 @@ use qlab_os::model::census::{Census, Period, Sample};
 use super::*;
 use crate::plan::tests::plan;
 use crate::plan::{Fault, System};
-use crate::stack::capacity::Capacity;
+use crate::stack::capacity::{Capacity, Search};
 use crate::stack::conditions::Conditions;
 use crate::stack::experiment::Faults;
 use crate::stack::observer::Record;
@@ -218,6 +218,20 @@ fn a_run_with_faults_is_replaced_only_if_its_load_was_too_high_and_its_cluster_w
     assert_eq!(lighter(500.0, slow()).as_deref(), Some("open:200.0/constant"));
     assert_eq!(lighter(850.0, slow()), None);
     assert_eq!(lighter(500.0, changed(slow(), |load| load.is_read_back = false)), None);
+}
+
+#[test]
+fn the_capacity_for_a_backlog_leaves_out_the_quick_start_of_a_new_cluster() {
+    let conditions = &with_fault("", "partition");
+    let basis = Basis { conditions, capacity: CAPACITY };
+    let faulty = offer(&basis).unwrap();
+    let steady = (0..(300.0 * faulty.length.as_secs_f64()) as u32).map(|number| f64::from(number) / 300.0);
+    let due_s = Vec::from_iter(std::iter::repeat_n(0.0, 6000).chain(steady));
+    let control = run_of(conditions, &due_s, |due| Some(due + USUAL_S));
+    let mut search = Search::ended(conditions, CAPACITY);
+    search.correct(control.outcome.as_ref().unwrap(), drain_start(&basis, &faulty));
+    assert!((search.basis().capacity.per_s - 300.0).abs() < 2.0, "{:?}", search.basis().capacity);
+    assert_eq!(drain_start(&basis, &Offer::closed(64, faulty.length)), Duration::ZERO);
 }
 
 #[test]
