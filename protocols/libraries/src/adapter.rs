@@ -102,6 +102,13 @@ impl<L: Library> Protocol for Adapter<L> {
                 // The library may have ignored a compaction beyond the snapshot that it knew.
                 self.compacted = Index::ZERO;
             }
+            Input::Yield { to } if self.leads() => {
+                let is_wanted =
+                    |peer: &NodeId| to.is_none_or(|to| to == *peer) && effects.path(*peer).is_connected;
+                if let Some(successor) = self.seat.peers().iter().find(is_wanted) {
+                    self.library.hand_over(successor);
+                }
+            }
             Input::Timeout | Input::Yield { .. } => {}
         }
     }

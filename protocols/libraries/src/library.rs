@@ -47,6 +47,9 @@ pub trait Library: Sized + 'static {
     /// Has this leader confirmed, for the reads that have arrived so far. Rounds ascend.
     fn confirm(&mut self, round: u64);
 
+    /// Begins to transfer the leadership to a peer. It does nothing if the replica no longer leads.
+    fn hand_over(&mut self, to: NodeId);
+
     /// The store has a new snapshot of this replica's own state machine.
     fn captured(&mut self) {}
 
@@ -103,4 +106,16 @@ pub struct Output<H> {
 #[must_use]
 pub fn next_tick(due: Time, interval: Duration, now: Time) -> Time {
     (due + interval).max(now + interval / 2)
+}
+
+/// The id of a replica in a library that numbers them from 1.
+#[must_use]
+pub fn id_of(node: NodeId) -> u64 {
+    u64::from(node.0) + 1
+}
+
+/// The replica with such an id; `None` for 0.
+#[must_use]
+pub fn node_of(id: u64) -> Option<NodeId> {
+    id.checked_sub(1).map(|number| NodeId(number as u16))
 }

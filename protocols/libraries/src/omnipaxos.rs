@@ -12,7 +12,7 @@
 //! last entry, and a follower that stays behind it calls `reconnected`.
 //!
 //! A replica that has promised the ballot of a candidate that then restarts can never follow a leader with a lower one, and the library
-//! lets that leader stay: see `tests/omnipaxos.rs`. Such a replica calls `try_become_leader`.
+//! lets that leader stay: see `tests/omnipaxos.rs`. Such a replica calls `try_become_leader`. So does one that its leader asks to take over.
 
 mod message;
 mod storage;
@@ -23,13 +23,13 @@ use std::time::Duration;
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::messages::Message;
 use omnipaxos::{ClusterConfig, ServerConfig};
-use qlab_kernel::{Batch, Index, NodeId, Seat, Term, Time};
+use qlab_kernel::{Batch, Index, Lane, NodeId, NodeSet, Seat, Term, Time};
 
-use self::message::{Head, id_of, node_of};
-use self::storage::{Item, Rounds, Storage};
+use self::message::Head;
+use self::storage::{Item, Rounds, Storage, priority};
 use crate::Config;
-use crate::library::{Library, Output, Role, Status, Surroundings, next_tick};
-use crate::links::Letter;
+use crate::library::{Library, Output, Role, Status, Surroundings, id_of, next_tick, node_of};
+use crate::links::{Letter, Post};
 use crate::store::SharedStore;
 
 /// Rounds of heartbeats in the shortest election timeout. The library replaces a leader after two or three.
@@ -44,9 +44,13 @@ pub struct OmniPaxos {
     me: NodeId,
     round: Duration,
     round_at: Time,
+    /// `None` after the first round of heartbeats.
+    first_round: Option<FirstRound>,
     /// Messages that the library has not got yet: acknowledgements that wait for this leader's disk, and promises.
     held: Vec<(NodeId, Letter<Head>)>,
     outgoing: Vec<Message<Item>>,
+    /// The peer that is to be asked to take over.
+    successor: Option<NodeId>,
     /// The rounds of reads of this leader, each with its entry.
     barriers: VecDeque<(u64, Index)>,
     /// Whether this burst has appended an entry.
@@ -57,6 +61,13 @@ pub struct OmniPaxos {
     progress: ((usize, usize), Time),
     /// Rounds with an answer from a leader below this replica's promise, since the owner of that promise last answered with it.
     stranded_rounds: u32,
+}
+
+/// The library begins its first round before any connection is up. If nobody answered it, all replicas would campaign after the second.
+struct FirstRound {
+    /// The messages of the start, to the peers that are not connected yet.
+    unsent: Vec<Message<Item>>,
+    members: usize,
 }
 
 impl Library for OmniPaxos {
@@ -72,6 +83,7 @@ impl Library for OmniPaxos {
             ClusterConfig { configuration_id: message::CONFIGURATION, nodes, flexible_quorum: None };
         let server = ServerConfig {
             pid: id_of(seat.me),
+            leader_priority: priority(id_of(seat.me)),
             election_tick_timeout: 1,
             resend_message_tick_timeout: RESEND_ROUNDS.into(),
             // The library joins the entries of a burst in one message anyway, and the journal in one sync.
@@ -80,16 +92,20 @@ impl Library for OmniPaxos {
             ..ServerConfig::default()
         };
         let round = config.election_timeout_min / ROUNDS_PER_TIMEOUT;
+        let mut node =
+            cluster.build_for_server(server, Storage::new(store.clone())).expect("the options were checked");
+        let mut unsent = Vec::new();
+        node.take_outgoing_messages(&mut unsent);
         Self {
-            node: cluster
-                .build_for_server(server, Storage::new(store.clone()))
-                .expect("the options were checked"),
+            node,
             store,
             me: seat.me,
             round,
             round_at: now + round,
+            first_round: Some(FirstRound { unsent, members: seat.members.len() }),
             held: Vec::new(),
             outgoing: Vec::new(),
+            successor: None,
             barriers: VecDeque::new(),
             has_proposed: false,
             announced: Index::ZERO,
@@ -101,6 +117,8 @@ impl Library for OmniPaxos {
     fn receive(&mut self, _: Time, from: NodeId, letter: Letter<Head>) {
         match letter.head {
             Head::Accepted { .. } | Head::Promise { .. } => return self.held.push((from, letter)),
+            Head::TakeOver if self.leader() == Some(from) => return self.node.try_become_leader(),
+            Head::TakeOver => return,
             Head::HeartbeatReply { ballot, leader, happy, last, .. } => {
                 let promise = self.node.get_promise();
                 if Ballot::from(ballot) == promise {
@@ -129,7 +147,9 @@ impl Library for OmniPaxos {
                 _ => self.node.handle_incoming(message::decode(from, self.me, letter)),
             }
         }
+        self.begin_first_round(now, surroundings);
         if self.round_at <= now {
+            self.first_round = None;
             self.round_at = next_tick(self.round_at, self.round, now);
             self.node.tick();
             self.watch_progress(now, surroundings);
@@ -167,6 +187,10 @@ impl Library for OmniPaxos {
         self.barriers.push_back((round, self.last()));
     }
 
+    fn hand_over(&mut self, to: NodeId) {
+        self.successor = Some(to);
+    }
+
     fn compact(&mut self, index: Index) {
         self.node.snapshot(Some(index.0 as usize), true).expect("applied entries are decided");
         self.store.borrow_mut().forget(index);
@@ -180,6 +204,15 @@ impl Library for OmniPaxos {
         }
         self.node.take_outgoing_messages(&mut self.outgoing);
         output.posts.extend(self.outgoing.drain(..).map(|message| message::encode(message, last)));
+        if let Some(to) = self.successor.take() {
+            // Early: it promises nothing.
+            output.posts.push(Post {
+                to,
+                lane: Lane::Control,
+                is_early: true,
+                letter: Letter::of(Head::TakeOver),
+            });
+        }
     }
 }
 
@@ -190,6 +223,17 @@ impl OmniPaxos {
 
     fn last(&self) -> Index {
         Index(self.node.get_accepted_idx() as u64)
+    }
+
+    /// Sends the first messages to the peers that have connected. The time of the round begins when these are a quorum.
+    fn begin_first_round(&mut self, now: Time, surroundings: &Surroundings<'_, Head>) {
+        let Some(FirstRound { unsent, members }) = &mut self.first_round else { return };
+        let receiver = |message: &Message<Item>| node_of(message.get_receiver()).expect("it is a member");
+        if 2 * NodeSet::from_iter(unsent.iter().map(receiver)).len() >= *members {
+            self.round_at = now + self.round;
+        }
+        self.outgoing
+            .extend(unsent.extract_if(.., |message| (surroundings.path)(receiver(message)).is_connected));
     }
 
     /// Has a follower's log synchronised again if it lacks something, and nothing has happened for a while.

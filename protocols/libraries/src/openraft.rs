@@ -34,6 +34,8 @@ pub struct Openraft {
     storage: Storage,
     calls: Rc<RefCell<Calls>>,
     confirmed: Rc<RefCell<Vec<(u64, Index)>>>,
+    /// The term in which it has begun to transfer its leadership. It takes no more requests in that term.
+    handed_over: Option<u64>,
     me: NodeId,
     config: Config,
 }
@@ -70,7 +72,16 @@ impl Library for Openraft {
             executor.complete(Raft::new(seat.me.0, settings, network, storage.clone(), storage.clone()));
         executor.run();
         let raft = raft.expect("the store is sound");
-        Self { raft, executor, storage, calls, confirmed: Rc::default(), me: seat.me, config: config.clone() }
+        Self {
+            raft,
+            executor,
+            storage,
+            calls,
+            confirmed: Rc::default(),
+            handed_over: None,
+            me: seat.me,
+            config: config.clone(),
+        }
     }
 
     fn receive(&mut self, _: Time, from: NodeId, letter: Letter<Head>) {
@@ -98,7 +109,9 @@ impl Library for Openraft {
             .last_quorum_acked
             .is_some_and(|at| now < at.into_inner().0 + self.config.election_timeout_max);
         let role = match metrics.state {
-            ServerState::Leader if has_lease => Role::Leader { is_ready: true },
+            ServerState::Leader if has_lease => {
+                Role::Leader { is_ready: self.handed_over != Some(metrics.current_term) }
+            }
             ServerState::Candidate => Role::Candidate,
             _ => Role::Follower(metrics.current_leader.map(NodeId).filter(|leader| *leader != self.me)),
         };
@@ -127,6 +140,13 @@ impl Library for Openraft {
                 }
             }
         });
+    }
+
+    fn hand_over(&mut self, to: NodeId) {
+        let (raft, term) = (self.raft.clone(), self.raft.metrics().borrow_watched().current_term);
+        if self.handed_over.replace(term) != Some(term) {
+            self.executor.spawn(async move { _ = raft.trigger().transfer_leader(to.0).await });
+        }
     }
 
     fn captured(&mut self) {

@@ -22,10 +22,10 @@ use raft::{RawNode, Ready, SnapshotStatus, StateRole};
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
-use self::message::{Head, id_of, node_of};
+use self::message::Head;
 use self::storage::{Storage, Vote};
 use crate::Config;
-use crate::library::{Library, Output, Role, Status, Surroundings, next_tick};
+use crate::library::{Library, Output, Role, Status, Surroundings, id_of, next_tick, node_of};
 use crate::links::{Letter, Post};
 use crate::store::SharedStore;
 
@@ -48,7 +48,7 @@ pub struct RaftRs {
     offered: Option<Snapshot>,
     /// The peers whose snapshots are being sent.
     catching_up: Vec<NodeId>,
-    /// The last entry that the library has handed out as committed.
+    /// The last entry that the library has handed out as committed, or in a snapshot.
     handed_out: Index,
     output: Output<Head>,
 }
@@ -99,6 +99,9 @@ impl Library for RaftRs {
 
     fn receive(&mut self, _: Time, from: NodeId, mut letter: Letter<Head>) {
         let Some(mut message) = message::decode(&mut letter) else { return };
+        if message.msg_type == MessageType::MsgTimeoutNow && self.is_installing() {
+            return;
+        }
         (message.from, message.to) = (id_of(from), self.node.raft.id);
         if let Some(snapshot) = &letter.snapshot {
             message.set_snapshot(self.node.store().describe(snapshot));
@@ -118,6 +121,9 @@ impl Library for RaftRs {
         {
             self.node.on_persist_ready(number);
         }
+        if self.handed_out.0 <= self.node.raft.raft_log.persisted {
+            self.node.advance_apply_to(self.handed_out.0);
+        }
     }
 
     fn deadline(&self) -> Option<Time> {
@@ -135,15 +141,19 @@ impl Library for RaftRs {
                 self.timeout_ticks = self.chance.random_range(self.election_ticks.clone());
             }
             self.node.raft.set_randomized_election_timeout(self.timeout_ticks);
-            self.node.tick();
+            if !self.is_installing() {
+                self.node.tick();
+            }
         }
         self.process();
         let raft = &self.node.raft;
         let role = match raft.state {
             StateRole::Follower | StateRole::PreCandidate => Role::Follower(node_of(raft.leader_id)),
             StateRole::Candidate => Role::Candidate,
-            // Before that, it drops requests for a read index.
-            StateRole::Leader => Role::Leader { is_ready: raft.commit_to_current_term() },
+            // Before that commit, it drops requests for a read index. During a transfer, it drops proposals.
+            StateRole::Leader => {
+                Role::Leader { is_ready: raft.commit_to_current_term() && raft.lead_transferee.is_none() }
+            }
         };
         Status { term: Term(raft.term), role, committed: Index(raft.raft_log.committed) }
     }
@@ -165,6 +175,12 @@ impl Library for RaftRs {
         self.node.read_index(round.to_le_bytes().into());
     }
 
+    fn hand_over(&mut self, to: NodeId) {
+        if self.node.raft.state == StateRole::Leader {
+            self.node.transfer_leader(id_of(to));
+        }
+    }
+
     fn compact(&mut self, index: Index) {
         self.store.borrow_mut().forget(index.min(self.handed_out));
     }
@@ -177,6 +193,11 @@ impl Library for RaftRs {
 }
 
 impl RaftRs {
+    /// Whether a peer's snapshot is not durable yet. A campaign would then read entries that the snapshot has replaced.
+    fn is_installing(&self) -> bool {
+        self.node.raft.raft_log.applied < self.store.borrow().base().0
+    }
+
     fn process(&mut self) {
         while self.node.has_ready() {
             let mut ready = self.node.ready();
@@ -197,7 +218,6 @@ impl RaftRs {
             self.unsynced.push_back((self.store.borrow().written(), ready.number()));
             self.node.advance_append_async(ready);
             self.synced();
-            self.node.advance_apply_to(self.handed_out.0);
         }
     }
 
@@ -209,6 +229,7 @@ impl RaftRs {
         }
         if !ready.snapshot().is_empty() {
             let snapshot = self.offered.take().expect("a snapshot is restored when its message is stepped");
+            self.handed_out = snapshot.index;
             store.atomically(|store| store.install(snapshot));
         }
         for entry in ready.take_entries() {

@@ -15,7 +15,7 @@ impl<L: Library> System for Adapter<L> {
         name: L::NAME,
         tolerates: "crashes of fewer than half",
         replicas: 3,
-        leader: Leader::Elected,
+        leader: Leader::Transferable,
         quorum_round_trips: 1,
         keys: Keys::Store,
         tolerates_byzantine: false,

@@ -148,8 +148,8 @@ fn faults_that_a_cell_does_not_support_are_refused() {
         ("--faults partition:0@2s --replicas 1", "at least 2 replicas"),
         ("--faults kill-leader@2s --durability memory", "its state would be lost"),
         ("quick --system unreplicated,raft --faults kill-leader@2s", "no meaning for unreplicated"),
-        ("--faults transfer-leader@2s --system pbft", "transfer-leader works with raft and multi-paxos"),
-        ("--faults transfer-leader@2s --system abd", "transfer-leader works with raft and multi-paxos"),
+        ("--faults transfer-leader@2s --system pbft", "transfer-leader works with raft, multi-paxos"),
+        ("--faults transfer-leader@2s --system abd", "transfer-leader works with raft, multi-paxos"),
         ("--faults slow-leader@2s", "Byzantine faults need a system that tolerates them, such as pbft"),
         (
             "--system pbft --faults slow-leader@2s,loss@4s",

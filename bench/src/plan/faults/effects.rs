@@ -71,7 +71,7 @@ impl Kind {
                  can stop it. `slow-disk` strikes the leader, unless it names a replica."
             }
             Self::Transfer => {
-                "The leader of `raft` or `multi-paxos` is ordered to transfer leadership (Raft thesis §3.10). \
+                "The leader of `raft`, `multi-paxos` or a library is ordered to transfer leadership (Raft thesis §3.10). \
                  The fault ends when another replica leads, at its planned end at the latest. The transfer has \
                  failed unless the first election after it chooses another leader."
             }

@@ -125,7 +125,7 @@ impl Point {
                 "this system does not have this Byzantine behaviour: add it to its function misbehave"
             }
             Kind::Transfer if about.leader != Leader::Transferable => {
-                "transfer-leader works with raft and multi-paxos, but this system cannot transfer leadership"
+                "transfer-leader works with raft, multi-paxos and the libraries, but this system cannot transfer leadership"
             }
             Kind::Change(_) if !system.entry().is_some_and(|entry| entry.changes_members) => {
                 "the members of this system are fixed: choose raft, whose voters can change"

@@ -14,20 +14,12 @@ use qlab_kernel::{Index, Lane, NodeId, wire};
 use qlab_parts::Snapshot;
 
 use super::storage::{Item, Prefix, Round};
+use crate::library::{id_of, node_of};
 use crate::links::{Letter, Post};
 use crate::store::Entry;
 
 /// The number of the only configuration.
 pub(super) const CONFIGURATION: u32 = 1;
-
-/// The library numbers replicas from 1.
-pub(super) fn id_of(node: NodeId) -> u64 {
-    u64::from(node.0) + 1
-}
-
-pub(super) fn node_of(id: u64) -> Option<NodeId> {
-    id.checked_sub(1).map(|number| NodeId(number as u16))
-}
 
 /// A [`LogSync`] whose suffix follows the entry `after`. The letter's entries are those of its snapshot, then those of the suffix.
 #[derive(Clone, Copy, Debug)]
@@ -94,6 +86,8 @@ pub enum Head {
         place: (u64, u64),
         decided: Index,
     },
+    /// The adapter's own: the receiver is to become the leader.
+    TakeOver,
 }
 
 wire!(enum Head {
@@ -107,6 +101,7 @@ wire!(enum Head {
     7 => Accepted { n, accepted },
     8 => NotAccepted { n },
     9 => Decide { n, place, decided },
+    10 => TakeOver,
 });
 
 const fn index(length: usize) -> Index {
@@ -207,7 +202,7 @@ pub(super) fn encode(message: Message<Item>, last: Index) -> Post<Head> {
         },
     };
     let (lane, is_early) = match head {
-        Head::HeartbeatRequest { .. } | Head::HeartbeatReply { .. } => (Lane::Control, true),
+        Head::HeartbeatRequest { .. } | Head::HeartbeatReply { .. } | Head::TakeOver => (Lane::Control, true),
         Head::Accepted { .. } | Head::NotAccepted { .. } => (Lane::Control, false),
         Head::PrepareReq { .. } | Head::Prepare { .. } | Head::Promise { .. } => (Lane::Bulk, false),
         Head::AcceptSync { .. } | Head::AcceptDecide { .. } | Head::Decide { .. } => (Lane::Bulk, true),
@@ -234,6 +229,7 @@ pub(super) fn decode(
             let reply = HeartbeatReply { round, ballot: ballot.into(), leader: leader.into(), happy };
             return Message::BLE(BLEMessage { from, to, msg: HeartbeatMsg::Reply(reply) });
         }
+        Head::TakeOver => panic!("the adapter keeps its own message"),
         Head::PrepareReq { n } => PaxosMsg::PrepareReq(PrepareReq { n: n.into() }),
         Head::Prepare { n, n_accepted, decided, accepted } => PaxosMsg::Prepare(Prepare {
             n: n.into(),

@@ -49,7 +49,12 @@ impl storage::Snapshot<Item> for Prefix {
     }
 }
 
-/// A ballot. No replica has a priority.
+/// The first replica wins among equal ballots. It is the planned leader, and another would take over from it a round after the start.
+pub(super) fn priority(pid: u64) -> u32 {
+    u32::from(pid == 1)
+}
+
+/// A ballot. Its priority follows from its replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Round {
     config_id: u32,
@@ -67,7 +72,7 @@ impl From<Ballot> for Round {
 
 impl From<Round> for Ballot {
     fn from(Round { config_id, n, pid }: Round) -> Self {
-        Self { config_id, n, priority: 0, pid }
+        Self { config_id, n, priority: priority(pid), pid }
     }
 }
 

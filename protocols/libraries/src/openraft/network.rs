@@ -53,15 +53,34 @@ wire!(enum Body { 0 => Call(call), 1 => Answer(answer) });
 
 #[derive(Clone, Debug)]
 enum Call {
-    Append { vote: Vote, previous: Option<Place>, commit: Option<Place> },
-    Vote { is_real: bool, vote: Vote, last: Option<Place> },
-    Snapshot { vote: Vote },
+    Append {
+        vote: Vote,
+        previous: Option<Place>,
+        commit: Option<Place>,
+    },
+    /// `heir_of` is the leader that has transferred its leadership to the candidate.
+    Vote {
+        is_real: bool,
+        vote: Vote,
+        last: Option<Place>,
+        heir_of: Option<Vote>,
+    },
+    Snapshot {
+        vote: Vote,
+    },
+    /// It has no answer: the library would only log that.
+    Transfer {
+        vote: Vote,
+        to: NodeId,
+        last: Option<Place>,
+    },
 }
 
 wire!(enum Call {
     0 => Append { vote, previous, commit },
-    1 => Vote { is_real, vote, last },
+    1 => Vote { is_real, vote, last, heir_of },
     2 => Snapshot { vote },
+    3 => Transfer { vote, to, last },
 });
 
 #[derive(Clone, Debug)]
@@ -153,7 +172,7 @@ impl Calls {
     }
 }
 
-/// `None` if the library has stopped.
+/// `None` if the call has no answer, or if the library has stopped.
 async fn serve(raft: &Raft<Types, Storage>, members: NodeSet, letter: Letter<Call>) -> Option<Answer> {
     Some(match letter.head {
         Call::Append { vote, previous, commit } => {
@@ -175,8 +194,14 @@ async fn serve(raft: &Raft<Types, Storage>, members: NodeSet, letter: Letter<Cal
                 }
             }
         }
-        Call::Vote { is_real, vote, last } => {
-            let request = VoteRequest::new(vote.to_library(), last.map(log_id));
+        Call::Transfer { vote, to, last } => {
+            let request = TransferLeaderRequest::new(vote.to_library(), to.0, last.map(log_id));
+            let _ = raft.handle_transfer_leader(request).await;
+            return None;
+        }
+        Call::Vote { is_real, vote, last, heir_of } => {
+            let mut request = VoteRequest::new(vote.to_library(), last.map(log_id));
+            request.leadership_transfer_from = heir_of.map(Vote::to_library);
             let response =
                 if is_real { raft.vote(request).await } else { raft.pre_vote(request).await }.ok()?;
             let last = response.last_log_id.map(place_of);
@@ -202,7 +227,6 @@ impl Network {
             calls: self.calls.clone(),
             to: NodeId(to),
             lane,
-
             // A proposal can cause a second append, with its commit.
             pipeline: (2 * self.window_entries).max(PIPELINE_MIN),
         }
@@ -283,8 +307,12 @@ impl Client {
         is_real: bool,
         request: VoteRequest<Types>,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        let head =
-            Call::Vote { is_real, vote: Vote::of(&request.vote), last: request.last_log_id.map(place_of) };
+        let head = Call::Vote {
+            is_real,
+            vote: Vote::of(&request.vote),
+            last: request.last_log_id.map(place_of),
+            heir_of: request.leadership_transfer_from.as_ref().map(Vote::of),
+        };
         match self.call(Lane::Control, Letter::of(head)).await {
             Ok(Answer::Voted { vote, is_granted, last }) => {
                 Ok(VoteResponse::new(vote.to_library(), last.map(log_id), is_granted))
@@ -346,10 +374,13 @@ impl NetSnapshot<Types> for Client {
 impl NetTransferLeader<Types> for Client {
     async fn transfer_leader(
         &mut self,
-        _: TransferLeaderRequest<Types>,
+        request: TransferLeaderRequest<Types>,
         _: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
-        panic!("the library is never told to transfer its leadership")
+        let (vote, to) = (Vote::of(request.from_leader()), NodeId(*request.to_node_id()));
+        let last = request.last_log_id().copied().map(place_of);
+        drop(self.call(Lane::Control, Letter::of(Call::Transfer { vote, to, last })));
+        Ok(Ok(()))
     }
 }
 

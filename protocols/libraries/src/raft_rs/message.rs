@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use qlab_kernel::fields::Value;
-use qlab_kernel::{Batch, Lane, NodeId, Term, wire};
+use qlab_kernel::{Batch, Lane, Term, wire};
 use qlab_parts::Snapshot;
 use raft::eraftpb::{self, Message, MessageType};
 
@@ -10,7 +10,7 @@ use crate::links::Letter;
 use crate::store::Entry;
 
 /// The kinds that replicas send here, by their numbers in a head.
-const KINDS: [MessageType; 9] = [
+const KINDS: [MessageType; 10] = [
     MessageType::MsgAppend,
     MessageType::MsgAppendResponse,
     MessageType::MsgHeartbeat,
@@ -20,6 +20,7 @@ const KINDS: [MessageType; 9] = [
     MessageType::MsgRequestVote,
     MessageType::MsgRequestVoteResponse,
     MessageType::MsgSnapshot,
+    MessageType::MsgTimeoutNow,
 ];
 
 /// The fields of [`Message`] that these kinds use.
@@ -37,15 +38,6 @@ pub struct Head {
 }
 
 wire!(struct Head { kind, term, log_term, index, commit, commit_term, reject, reject_hint, context: Value });
-
-/// The library numbers replicas from 1.
-pub(super) fn id_of(node: NodeId) -> u64 {
-    u64::from(node.0) + 1
-}
-
-pub(super) fn node_of(id: u64) -> Option<NodeId> {
-    id.checked_sub(1).map(|number| NodeId(number as u16))
-}
 
 pub(super) fn entry_of(entry: eraftpb::Entry) -> Entry {
     Entry { term: Term(entry.term), batch: Batch::trusted(entry.data) }

@@ -5,7 +5,8 @@ use qlab_parts::Snapshot;
 use raft::eraftpb::{self, ConfState, HardState};
 use raft::{GetEntriesContext, RaftState, StorageError};
 
-use super::message::{id_of, library_entry};
+use super::message::library_entry;
+use crate::library::id_of;
 use crate::store::SharedStore;
 
 /// The durable part of [`HardState`].
