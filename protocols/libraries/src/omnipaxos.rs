@@ -68,6 +68,8 @@ struct FirstRound {
     /// The messages of the start, to the peers that are not connected yet.
     unsent: Vec<Message<Item>>,
     members: usize,
+    /// When the wait for a quorum ends. Until its first round is over, a replica tells its peers that it is happy, which blocks their elections.
+    until: Time,
 }
 
 impl Library for OmniPaxos {
@@ -102,7 +104,7 @@ impl Library for OmniPaxos {
             me: seat.me,
             round,
             round_at: now + round,
-            first_round: Some(FirstRound { unsent, members: seat.members.len() }),
+            first_round: Some(FirstRound { unsent, members: seat.members.len(), until: now }),
             held: Vec::new(),
             outgoing: Vec::new(),
             successor: None,
@@ -225,11 +227,16 @@ impl OmniPaxos {
         Index(self.node.get_accepted_idx() as u64)
     }
 
-    /// Sends the first messages to the peers that have connected. The time of the round begins when these are a quorum.
+    /// Sends the first messages to the peers that have connected. The time of the round begins when these are a quorum, or a
+    /// while after the first of them.
     fn begin_first_round(&mut self, now: Time, surroundings: &Surroundings<'_, Head>) {
-        let Some(FirstRound { unsent, members }) = &mut self.first_round else { return };
+        let Some(FirstRound { unsent, members, until }) = &mut self.first_round else { return };
         let receiver = |message: &Message<Item>| node_of(message.get_receiver()).expect("it is a member");
-        if 2 * NodeSet::from_iter(unsent.iter().map(receiver)).len() >= *members {
+        let unreached = NodeSet::from_iter(unsent.iter().map(receiver)).len();
+        if unreached + 1 == *members {
+            *until = now + self.round * RESEND_ROUNDS;
+        }
+        if 2 * unreached >= *members && now < *until {
             self.round_at = now + self.round;
         }
         self.outgoing
