@@ -59,8 +59,8 @@ pub struct Config {
     pub entry_bytes: usize,
     /// Maximum number of requests in an entry, 1 to 65536: the batch size of the papers. The leader never waits to reach it.
     pub entry_requests: usize,
-    /// Maximum number of entries in flight to a follower. The leader also adds no entry while this many are uncommitted. 1 turns
-    /// pipelining off.
+    /// Maximum number of entries in flight to a follower, unless it is far behind. The leader also adds no entry while this many are
+    /// uncommitted. 1 turns pipelining off.
     pub window_entries: usize,
     /// Once this many bytes are in flight to a follower, it is sent no further entry. The leader also adds no entry while this
     /// many bytes are not durable on its own disk.

@@ -62,8 +62,9 @@ struct Sending {
 
 /// How long the leader keeps a snapshot for a follower that sends no messages, in multiples of `election_timeout_max`.
 const SNAPSHOT_TIMEOUTS: u32 = 10;
-/// Entries in flight to a learner, at least. It must receive old entries much faster than the leader appends new ones.
-const LEARNER_WINDOW_ENTRIES: Knob = Knob { usual: 64, tiny: 4 };
+/// Entries in flight to a learner, or to a voter that lacks as many committed ones, at least. It must receive old entries much faster
+/// than the leader appends new ones.
+const CATCH_UP_ENTRIES: Knob = Knob { usual: 64, tiny: 4 };
 
 /// The leader's state that is needed to send messages to a peer.
 pub(crate) struct View<'a> {
@@ -181,16 +182,22 @@ impl Peer {
             Phase::Probe { is_sent } => !is_sent,
             Phase::Snapshot(_) => false,
             Phase::Stream if self.probe_due => true,
-            Phase::Stream => {
-                let Config { window_entries, window_bytes, .. } = *view.config;
-                let entries_max = if self.is_learner(view) {
-                    window_entries.max(LEARNER_WINDOW_ENTRIES.get())
-                } else {
-                    window_entries
-                };
-                self.next <= self.offered && self.window.has_room(entries_max, window_bytes)
-            }
+            Phase::Stream => self.next <= self.offered && self.has_room(view),
         }
+    }
+
+    fn has_room(&self, view: &View<'_>) -> bool {
+        let Config { window_entries, window_bytes, entry_bytes, .. } = *view.config;
+        if self.window.has_room(window_entries, window_bytes) {
+            return true;
+        }
+        let entries_max = CATCH_UP_ENTRIES.get();
+        if self.is_learner(view) {
+            return self.window.has_room(entries_max, window_bytes);
+        }
+        // No more bytes than a window of full entries has, because the other voters share the leader's link.
+        let bytes_max = window_bytes.min(window_entries * entry_bytes);
+        self.next.0 + entries_max as u64 <= view.commit.0 && self.window.has_room(entries_max, bytes_max)
     }
 
     fn is_learner(&self, view: &View<'_>) -> bool {
