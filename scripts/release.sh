@@ -7,7 +7,7 @@ usage() {
     cat <<'USAGE'
 usage: scripts/release.sh [--tag TAG] DIR
 
-Builds qlab for this machine, and writes DIR/qlab-VERSION-TARGET.tar.gz and its checksum, with the ending .sha256.
+Builds qlab with the libraries for this machine, and writes DIR/qlab-VERSION-TARGET.tar.gz and its checksum, with the ending .sha256.
 The archive has one folder, with the stripped program in bin, and its manual page, completions and licences in share.
 
   --tag TAG  fail unless TAG is vVERSION, the changelog has a section for VERSION, and all changes are committed
@@ -39,7 +39,7 @@ if [[ -n $tag ]]; then
 fi
 [[ ! -e $out/$name.tar.gz ]] || fail "$out/$name.tar.gz exists: remove it, or name another folder"
 
-cargo build --release --locked --bin qlab
+cargo build --release --locked --features libraries --bin qlab
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -57,7 +57,7 @@ cp docs/crates.md "$docs/README.md"
 cp CHANGELOG.md LICENSE-APACHE LICENSE-MIT "$docs"
 
 # The licences of the libraries require their notices beside a binary. Crates of this workspace have a path after their version.
-cargo tree --locked --package qlab --edges normal --prefix none --format '{p}|{l}' | grep -v ' (/' | sed 's/ (\*)$//' | sort -u > "$work/crates"
+cargo tree --locked --package qlab --features libraries --edges normal --prefix none --format '{p}|{l}' | grep -v ' (/' | sed 's/ (\*)$//' | sort -u > "$work/crates"
 while IFS='| ' read -r crate release licence; do
     printf '======== %s %s: %s\n\n' "$crate" "$release" "${licence#(proc-macro)|}"
     sources=("${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$crate-${release#v}"/)

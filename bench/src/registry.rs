@@ -31,7 +31,9 @@ pub(crate) fn is_builtin(name: &str) -> bool {
 /// How to get a library that this build lacks; `None` for any other name.
 pub(crate) fn advice_on_library(typed: &str) -> Option<String> {
     let name = qlab_input::name(typed, LIBRARIES, |name| *name).filter(|_| !cfg!(feature = "libraries"))?;
-    Some(format!("this build lacks {name}: use cargo run --release --features libraries"))
+    Some(format!(
+        "this build lacks {name}: use cargo run --release --features libraries, or the archive of a release"
+    ))
 }
 
 impl Registry {

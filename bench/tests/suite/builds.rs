@@ -37,6 +37,12 @@ fn the_program_and_the_tests_of_each_protocol_have_the_features_of_the_whole_wor
     }
 }
 
+#[test]
+fn the_program_with_the_libraries_has_the_features_of_their_benchmarks() {
+    let benchmarks = features("--package qlab --package qlab-cores --features libraries");
+    assert_eq!(&features("--edges no-dev --features libraries") - &benchmarks, BTreeSet::new());
+}
+
 /// Cargo would compile any other target a second time, with a harness that refuses the options of criterion.
 #[test]
 fn cargo_bench_builds_only_benchmarks() {

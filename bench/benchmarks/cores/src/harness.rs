@@ -37,11 +37,14 @@ const VALUE_BYTES: u32 = 256;
 const SWEEP_OUTSTANDING: u32 = 256;
 const TAPE_ENTRIES: usize = 1 << 16;
 
-/// The built-in systems that take a load.
+/// The built-in systems that take a load, and the libraries of this build.
 pub fn systems() -> impl Iterator<Item = &'static str> {
-    let own =
-        NAMES.iter().copied().filter(|name| with_system!(*name, S => S::ABOUT.keys) != Some(Keys::Nothing));
-    own.chain(LIBRARIES.iter().map(|(name, _)| *name))
+    own_systems().chain(LIBRARIES.iter().map(|(name, _)| *name))
+}
+
+/// The same without the libraries.
+pub fn own_systems() -> impl Iterator<Item = &'static str> {
+    NAMES.iter().copied().filter(|name| with_system!(*name, S => S::ABOUT.keys) != Some(Keys::Nothing))
 }
 
 type Start = fn(Load, fn() -> u64) -> Harness;

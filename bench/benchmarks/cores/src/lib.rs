@@ -26,5 +26,5 @@ mod steps;
 
 pub use benchmark::benchmark;
 pub use cluster::Counts;
-pub use harness::{Cost, Harness, Load, systems};
+pub use harness::{Cost, Harness, Load, own_systems, systems};
 pub use steps::{Party, Sent, Step};

@@ -14,7 +14,7 @@ use std::process::{Command, ExitCode};
 use std::{env, fs};
 
 use anyhow::{Context, bail, ensure};
-use qlab_cores::{Harness, Load, systems};
+use qlab_cores::{Harness, Load, own_systems};
 use qlab_report::analysis::costs::CostComparison;
 use qlab_report::format::costs::{COSTS_PATH, CostRow};
 use rayon::prelude::*;
@@ -43,7 +43,7 @@ struct Case {
 
 fn cases() -> Vec<Case> {
     let mut cases = Vec::new();
-    for system in systems() {
+    for system in own_systems() {
         let signs = qlab_node::systems::about(system).is_ok_and(|about| about.tolerates_byzantine);
         for (load, operations) in LOADS {
             cases.push(Case { system, load, operations: operations[usize::from(signs)] });

@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::Context;
-use qlab_cores::{Harness, Load, systems};
+use qlab_cores::{Harness, Load, own_systems};
 use qlab_report::format::costs::CostRow;
 use qlab_report::format::numbers::count;
 use qlab_report::tables::layout::{Layout, number, word};
@@ -20,7 +20,7 @@ pub(crate) fn files(costs: &[CostRow]) -> anyhow::Result<Vec<(String, String)>> 
     let page = fs::read_to_string(format!("{ROOT}/{PAGE}")).context(PAGE)?;
     let mut files =
         vec![(PAGE.to_owned(), Blocks::parse(&page).context(PAGE)?.render(|system| block(system, costs)))];
-    for system in systems() {
+    for system in own_systems() {
         anyhow::ensure!(
             page.contains(&format!("qlab:begin {system} ")),
             "{PAGE} needs a section on {system}"
