@@ -63,7 +63,7 @@ pub struct OmniPaxos {
     stranded_rounds: u32,
 }
 
-/// The library begins its first round before any connection is up. If nobody answered it, all replicas would campaign after the second.
+/// Holds the first heartbeats until their peers are connected. If they were lost, every replica would campaign after the second round.
 struct FirstRound {
     /// The messages of the start, to the peers that are not connected yet.
     unsent: Vec<Message<Item>>,
